@@ -48,7 +48,6 @@ USES_bench/harness := bench/harness comm kernels
 USES_bench/comm    := bench/comm bench/harness comm kernels
 USES_bench/train   := bench/train bench/harness comm partitions kernels
 USES_bench/kernels := bench/kernels $(USES_bench/train)
-LIBS_partitions    := -lturbojpeg -lpng
 LIBS_bench/kernels := -lbenchmark -lpthread
 LIBS_of_tests      := -lgtest_main -lgtest -lpthread
 FOLDERS := bench/kernels bench/comm bench/train bench/harness comm partitions kernels
@@ -134,6 +133,16 @@ deps: ## without root: libraries from pinned sources into .deps, where every mak
 .PHONY: build tests
 build: $(PROGRAMS) ## build every program into build/bin
 tests: $(TEST_PROGRAMS) ## build the test programs; SANITIZE=1: checking addresses and undefined behaviour, in build-sanitize
+
+.PHONY: data
+data: | $(PYTHON) ## download and verify DATASET=cifar10|cifar100; FROM=PATH takes an archive or folder that is already there
+	$(PYTHON) partitions/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)'
+
+build: $(BUILD)/bin/prepare
+$(BUILD)/bin/prepare: partitions/prepare.sh
+	mkdir -p $(@D)
+	{ cat $<; echo "# $$(realpath --relative-to=$(BUILD) .)"; } > $@
+	chmod +x $@
 
 .PHONY: sweep status slurm tune report compare table
 sweep tune report table bench-train: | $(PYTHON)

@@ -109,8 +109,8 @@ def check_path(path):
         yield "the file's name is not snake_case"
     if suffix in CODE and words(name) & HOPES:
         yield f"the file's name says '{(words(name) & HOPES).pop()}': name the idea instead"
-    if suffix == ".py" and path.split("/")[0] not in ("jobs", "analysis"):
-        yield "Python belongs in jobs/ and analysis/ only"
+    if suffix == ".py" and path.split("/")[0] not in ("jobs", "analysis", "partitions"):
+        yield "Python belongs in jobs/, analysis/ and partitions/ only"
 
 
 def check_text(path, lines):

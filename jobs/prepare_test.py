@@ -2,9 +2,7 @@
 
 import os
 import re
-import signal
 import subprocess
-import time
 import unittest
 import zlib
 
@@ -13,6 +11,7 @@ import numpy as np
 from PIL import Image
 from train_cli_test import TRAIN, TrainTest, small
 
+PREPARE = TRAIN.parents[1] / "bin/prepare"  # some tests also start "bin/train"
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4"}
 
 
@@ -31,7 +30,7 @@ def fitted(image, side, size):
     return np.asarray(image.crop((left, top, left + size, top + size))).astype(int)
 
 
-class PrepareTest(TrainTest):
+class PrepareCase(TrainTest):
     def add(self, name, image, **options):
         path = self.folder / "images" / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -39,12 +38,20 @@ class PrepareTest(TrainTest):
         return path
 
     def line(self, *options, out="x.h5"):
-        return [str(TRAIN.parent / "prepare"), "--from", str(self.folder / "images"), "--out", str(self.out / out), *options]
+        return [str(PREPARE), "--from", str(self.folder / "images"), "--out", str(self.out / out), *options]
 
     def prepare(self, *options, out="x.h5"):
         done = subprocess.run(self.line(*options, out=out), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60)
         return done.returncode, done.stdout, done.stderr
 
+    def prepared(self, *options, out="x.h5"):
+        """Returns the output of a run that must succeed."""
+        code, output, errors = self.prepare(*options, out=out)
+        self.assertEqual((code, errors), (0, ""))
+        return output
+
+
+class PrepareTest(PrepareCase):
     def test_a_folder_as_imagenet_has_it(self):
         train, test = [], []
         for number, (part, height, width) in enumerate([("train", 60, 90), ("train", 75, 50), ("train", 33, 32), ("val", 64, 65)] * 2):
@@ -55,7 +62,7 @@ class PrepareTest(TrainTest):
         (self.folder / "images/train/a/notes.txt").write_text("no image")
         code, output, errors = self.prepare("--size", "24", "--resize", "32")
         self.assertEqual(code, 0, errors)
-        self.assertIn("6 images for training and 2 for testing, of 2 classes and 2 groups; 1 other files are left out", output)
+        self.assertIn("6 images for training and 2 for testing, of 2 classes and 2 groups\nleft out: 1 other files (*.txt)", output)
         with h5py.File(self.out / "x.h5") as file:
             # Of a class in the order of their paths: places first.
             order = [0, 2, 1, 3, 5, 4]
@@ -63,7 +70,7 @@ class PrepareTest(TrainTest):
             self.assertEqual(file["train/groups"][()].tolist(), [0, 0, 1, 0, 0, 1])
             for place, number in enumerate(order):
                 difference = np.abs(file["train/images"][place] - fitted(train[number], 32, 32))
-                self.assertLessEqual(difference.max(), 1 if number else 8, f"image {number}")
+                self.assertLessEqual(difference.max(), 0 if number else 8, f"image {number}")
             for number in range(2):
                 self.assertLessEqual(np.abs(file["test/images"][number] - fitted(test[number], 32, 24)).max(), 1)
         options = small(**{**OWN, "batch": "2"}, dataset=f"file:{self.out}/x.h5", skew="groups", augment="resized_crop")
@@ -90,63 +97,54 @@ class PrepareTest(TrainTest):
         with h5py.File(self.out / "y.h5") as file:
             self.assertEqual((file["train/labels"][()].tolist(), file["test/labels"][()].tolist()), ([0] * 18 + [1] * 5, [0, 0]))
 
-    def test_after_a_kill_it_goes_on_and_the_file_is_the_same(self):
-        image = picture(1, 300, 300)
-        for number in range(1100):
-            path = self.add("cats/0.jpg", image) if number == 0 else self.folder / f"images/{'cats' if number % 2 else 'dogs'}/{number}.jpg"
-            path.parent.mkdir(exist_ok=True)
-            if number:
-                os.link(self.folder / "images/cats/0.jpg", path)
-        self.assertEqual(self.prepare("--size", "8", "--threads", "2")[0], 0)
-        process = subprocess.Popen(self.line("--size", "8", "--threads", "1", out="y.h5"), stdout=subprocess.PIPE, text=True)
-        partial = self.out / "y.h5.partial"
-        deadline = time.monotonic() + 30
-        while time.monotonic() < deadline:  # until the first block is there
-            if partial.exists():
-                with h5py.File(partial, locking=False) as file:
-                    if file["progress"][0] > 0:
-                        break
-            time.sleep(0.01)
-        process.send_signal(signal.SIGKILL)
-        process.communicate()
+    def test_after_a_kill_it_resumes_and_the_file_is_the_same(self):
+        for number in range(600):
+            self.add(f"cats/{number}.png", picture(number, 8, 8))
+        for number in range(600):  # the messages about these fill a pipe, so the run cannot finish before it is killed
+            (self.folder / f"images/cats/{'x' * 100}{number}.png").touch()
+        options = ("--size", "8", "--grey", "--threads")
+        self.assertEqual(self.prepare(*options, "1")[0], 0)
+        with subprocess.Popen(self.line(*options, "3", out="y.h5"), stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+            process.stderr.read(1)
+            second = self.prepare(*options, "1", out="y.h5")
+            process.kill()
+            process.communicate(timeout=60)  # returns once no child holds the pipes
+        self.assertIn("y.h5.partial is open in another program", second[2])
         self.assertFalse((self.out / "y.h5").exists())
-        code, output, errors = self.prepare("--size", "8", out="y.h5")
+        code, output, errors = self.prepare(*options, "2", out="y.h5")
         self.assertEqual(code, 0, errors)
-        self.assertRegex(output, "(512|1024) images are there already")
+        self.assertIn("images are there already", output)
         self.assertEqual((self.out / "x.h5").read_bytes(), (self.out / "y.h5").read_bytes())
+        self.assertIn("exists already", self.prepare(*options, "1")[2])
 
-    def test_what_is_damaged_is_named(self):
-        for number in range(10):
-            self.add(f"cats/{number}.jpg", picture(number, 40, 40))
-        path = self.folder / "images/cats/3.jpg"
-        whole = path.read_bytes()
-        code, _, errors = self.prepare("--size", "50")
-        self.assertEqual(code, 0, errors)
-        for content, sentence in ((whole[:-30], "is damaged: Premature end"), (b"<html>", "is neither JPEG nor PNG"),
-                                  (whole[:30], "says that it has 0 x 0 pixels"), (b"\x89PNG\r\n\x1a\n" + bytes(90), "is damaged")):
+    def test_damaged_images_are_named_and_cost_no_finished_work(self):
+        paths = [self.add(f"cats/{number:02}.jpg", picture(number, 40, 40)) for number in range(25)]
+        whole = paths[0].read_bytes()
+        for path, content in zip(paths, (whole[:-30], b"<html>", whole[:30], b"\x89PNG\r\n\x1a\n" + bytes(90))):
             path.write_bytes(content)
-            code, _, errors = self.prepare("--size", "9", out="y.h5")
-            self.assertEqual(code, 1)
-            self.assertRegex(errors, f"^prepare: {re.escape(str(path))} {sentence}.*\n$")
-        self.add("cats/5.jpg", Image.fromarray(np.full((9, 9, 4), 30, np.uint8), "CMYK"))
-        path.write_bytes(whole)
-        code, output, errors = self.prepare("--size", "9", out="y.h5")
-        self.assertEqual(code, 0, errors)
-        self.assertIn("3 images are there already", output)
-        path.write_bytes(whole[:-30])
-        code, _, errors = self.prepare("--size", "9", "--grey", out="z.h5")
-        self.assertRegex(errors, "cats/3.jpg is damaged: .* it becomes grey")
-        with h5py.File(self.out / "z.h5") as file:
-            self.assertEqual(np.unique(file["train/images"][3]).tolist(), [128])
-            self.assertEqual(np.unique(file["train/images"][5]).tolist(), [198], "inks of 30 leave 225 * 225 / 255")
+        code, _, errors = self.prepare("--size", "9")
+        self.assertEqual(code, 1)
+        self.assertRegex(errors, "".join(f"prepare: {re.escape(str(path))} .*\n" for path in paths[:4]) + "prepare: 4 of 25 images")
+        self.assertIn("was started with other images or sizes", self.prepare("--size", "8")[2])
+        self.assertRegex(self.prepare("--size", "9", "--grey", out="grey.h5")[2], "cats/03.jpg .* it becomes grey")
+        with h5py.File(self.out / "grey.h5") as file:
+            self.assertEqual(np.unique(file["train/images"][:4]).tolist(), [128])
+        for path in paths[:3]:
+            path.unlink()
+        for name in ("cats/03.jpg", "cats/20.jpg", "apes/0.jpg"):  # repaired, edited, added
+            self.add(name, picture(99, 20, 20))
+        self.assertIn("20 images are there already", self.prepared("--size", "9"))
+        self.prepared("--size", "9", out="y.h5")
+        self.assertEqual((self.out / "x.h5").read_bytes(), (self.out / "y.h5").read_bytes())
+        self.assertEqual(sorted(os.listdir(self.out)), ["grey.h5", "x.h5", "y.h5"])
 
     def test_a_folder_of_another_form_is_refused(self):
         image = picture(0, 9, 9)
         self.add("train/a/0.png", image)
         for sentence, change in [
-            ("has a folder train, and neither val nor test", lambda: None),
-            ("images has no images for testing: .*val needs the folders of classes that train has", lambda: self.add("val/0.png", image)),
-            ("val/b is no class of the training images", lambda: self.add("val/b/0.png", image)),
+            ("has a folder train, but no images in val or test; .*", lambda: None),
+            ("images has no images for testing: .*val needs the class folders that train has; .*", lambda: self.add("val/0.png", image)),
+            ("val/b/0.png is of class 'b', which has no training images", lambda: self.add("val/b/0.png", image)),
         ]:
             change()
             code, _, errors = self.prepare("--size", "9")
@@ -194,8 +192,8 @@ class PrepareTest(TrainTest):
             digits = file.attrs.pop("content_crc32")
             file["train/images"][6:] = 0
             file["test/images"][:] = 0
-            written = [labels[:40].astype(np.int32), labels[40:].astype(np.int32), images[:6]]
-            file["progress"][:] = 6, zlib.crc32(b"".join(array.tobytes() for array in written))
+            file["source_keys"][6:] = 0
+        self.assertEqual(digits, f"{zlib.crc32(labels.astype(np.int32).tobytes() + images.tobytes()):08x}")
         (self.out / "x.h5").rename(self.out / "x.h5.partial")
         code, output, errors = self.prepare("--size", "32")
         self.assertEqual(code, 0, errors)
@@ -211,14 +209,13 @@ class PrepareTest(TrainTest):
         self.assert_unprepared(".*images has no train_data_batch_1.npz: ImageNet-32 is read in its npz form, not in the pickled one")
         right = np.arange(1, 5)
         for sentence, changes in [
-            ("labels of ARCHIVE are <f8 \\(4,\\), expected integers \\[images\\]", {"labels": right / 1}),
+            ("labels of ARCHIVE are float64 \\(4,\\), expected integers \\[images\\]", {"labels": right / 1}),
             ("ARCHIVE holds label 1001 at item 3, expected 1 to 1000", {"labels": right + 997}),
             ("ARCHIVE holds label 0 at item 0, expected 1 to 1000", {"labels": right - 1}),
             ("ARCHIVE has no labels.npy", {"labels": None}),
-            ("data of ARCHIVE are \\|u1 \\(4, 3072\\), expected \\|u1 \\(3, 3072\\): 3 labels, .*", {"labels": right[:3]}),
-            ("data of ARCHIVE are \\|u1 \\(4, 768\\), expected .* images of 32x32 pixels", {"data": np.zeros((4, 768), np.uint8)}),
-            ("data of ARCHIVE are <i2 .*", {"data": np.zeros((4, 3072), np.int16)}),
-            ("data of ARCHIVE are something else, .*", {"data": np.zeros((4, 3072), np.uint8, order="F")}),
+            ("data of ARCHIVE are uint8 \\(4, 3072\\), expected uint8 \\(3, 3072\\): 3 images .*", {"labels": right[:3]}),
+            ("data of ARCHIVE are uint8 \\(4, 768\\), expected .* images of 32x32 pixels", {"data": np.zeros((4, 768), np.uint8)}),
+            ("data of ARCHIVE are int16 .*", {"data": np.zeros((4, 3072), np.int16)}),
         ]:
             *_, folder = self.add_archives(**changes)
             self.assert_unprepared(sentence.replace("ARCHIVE", str(folder / "train_data_batch_3.npz")))
@@ -226,7 +223,7 @@ class PrepareTest(TrainTest):
         stored, deflated = folder / "train_data_batch_9.npz", folder / "train_data_batch_10.npz"
         whole = stored.read_bytes()
         stored.write_bytes(whole[:-1])
-        self.assert_unprepared(f"{stored} is no .npz archive, or not all of it")
+        self.assert_unprepared(f"{stored} is damaged: .*")
         stored.unlink()
         self.assert_unprepared(".*images has no train_data_batch_9.npz: .*")
         self.assertEqual(list(self.out.iterdir()), [])
@@ -234,7 +231,7 @@ class PrepareTest(TrainTest):
         for path in (stored, deflated):
             whole = path.read_bytes()
             path.write_bytes(whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:])
-            self.assert_unprepared(f"data.npy of {path} is damaged")
+            self.assert_unprepared(f"{path} is damaged: .*")
             path.write_bytes(whole)
         code, output, errors = self.prepare("--size", "32")
         self.assertEqual(code, 0, errors)
