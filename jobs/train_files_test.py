@@ -1,5 +1,6 @@
 """Files that a user gives to build/bin/train: images, splits and edge lists, and their names in a case."""
 
+import os
 import re
 import subprocess
 import unittest
@@ -20,7 +21,8 @@ def arrays(part, count):
 
 def write(path, **changes):
     """A small data set; `changes` replace a dataset or, with None, leave it out."""
-    contents = {**arrays("train", 24), **arrays("test", 8), **{name.replace("_", "/"): value for name, value in changes.items()}}
+    contents = {**arrays("train", 24), **arrays("test", 8),
+                **{re.sub("(train|test)_", r"\1/", name): value for name, value in changes.items()}}
     with h5py.File(path, "w") as file:
         for name, value in contents.items():
             if value is not None:
@@ -38,8 +40,9 @@ class FilesTest(TrainTest):
         return case.strip()
 
     def partition(self, *options):
-        done = subprocess.run([TRAIN.parent / "partition", *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        done = subprocess.run([TRAIN.parents[1] / "bin/partition", *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
 
 
 class OwnImages(FilesTest):
@@ -76,6 +79,10 @@ class OwnImages(FilesTest):
             ("train/images .* no samples", {"train_images": images[:0], "train_labels": labels[:0]}),
             ("test/images .* no height", {"test_images": images[:, :0]}),
             ("test/images .* 6x5x3 pixels, train/images of 5x5x3", {"train_images": images[:, 1:]}),
+            (r"\[24, 3, 6, 5\], which looks like channels first", {"train_images": images.transpose(0, 3, 1, 2)}),
+            (r"channel 2 .* constant at 255 .*numpy.delete\(images, 2, axis=3\)", {"train_images": images | np.uint8([0, 0, 255])}),
+            ("all training images are blank", {"train_images": 0 * images}),
+            ("is incomplete: run the same prepare command", {"source_keys": [0]}),
             ("23 labels for 24 images", {"train_labels": labels[1:]}),
             ("train/labels .* 2 dimensions", {"train_labels": labels[:, None]}),
             ("train/labels .* no integers", {"train_labels": labels.astype(float)}),
@@ -98,6 +105,36 @@ class OwnImages(FilesTest):
         self.assert_refused("a file is named file:PATH", *small(**OWN, dataset=str(path)))
         self.assert_refused("x.h5 is a file, not a folder", *small(**OWN, data=str(path)))
         self.assert_refused("none.h5 is missing in /nowhere; --data names", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2)
+
+    def test_probable_mistakes_give_a_warning(self):
+        path = self.folder / "x.h5"
+        images, labels = arrays("train", 24).values()
+        write(path)
+        self.assertNotIn("WARNING", self.partition("--dataset", f"file:{path}"))
+        for sentence, changes in [
+            ("all training labels are 0", {"train_labels": 0 * labels}),
+            ("all test labels are 0", {"test_labels": 0 * labels[:8]}),
+            ("has its own label", {"train_labels": np.arange(24)}),
+            ("training images hold only 0 and 1", {"train_images": images // 200}),
+            ("test images that were compared are identical", {"test_images": images[[9] * 8]}),
+            ("test images repeat", {"test_images": images[:8]}),
+            ("have 5 channels", {"train_images": images.swapaxes(2, 3), "test_images": images[9:17].swapaxes(2, 3)}),
+            ("no training image has label 0", {"train_labels": labels + 1}),
+        ]:
+            write(path, **changes)
+            self.assertRegex(self.partition("--dataset", f"file:{path}"), f"WARNING: .*{sentence}")
+        _, output, errors = self.run_train(*small(**OWN, dataset=f"file:{path}"), "--out", str(self.out / "x.h5"))
+        self.assertIn(f"WARNING: {sentence}", output, errors)
+        with h5py.File(self.out / "x.h5") as file:
+            self.assertIn(sentence, file["environment"].attrs["warning"])
+
+    @unittest.skipIf(os.environ.get("HDF5_USE_FILE_LOCKING") in ("FALSE", "0"), "HDF5_USE_FILE_LOCKING switches locks off")
+    def test_a_file_that_another_program_writes(self):
+        path = self.folder / "x.h5"
+        write(path)
+        with h5py.File(path, "r+"):
+            for option in ("dataset", "skew"):
+                self.assert_refused("x.h5 is open for writing in another program", *small(**OWN, **{option: f"file:{path}"}))
 
     def test_labels_of_any_integer_type_and_compressed_images(self):
         path = self.folder / "x.h5"

@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"
 
@@ -30,33 +31,43 @@ void count_words(const std::string& text, std::byte* cells) {
   }
 }
 
-Split load_split(const std::filesystem::path& plain) {
-  InputFile file(std::filesystem::exists(plain) ? plain.string() : plain.string() + ".gz");
+std::string with_visible_bytes(const std::string& text) {
+  std::string shown;
+  for (const char c : text) shown += c >= ' ' && c <= '~' ? std::string(1, c) : fmt::format("\\x{:02x}", c & 0xff);
+  return shown;
+}
+
+Split load_news(const std::string& path) {
+  InputFile file(path);
   const std::string text = file.read_text();
   Split split;
   std::size_t at = 0;
   const auto refuse = [&](const char* what) { fail("{} {} at news {}", file.path(), what, split.count); };
   const auto next_field = [&] {
-    if (at >= text.size() || text[at++] != '"') refuse("has a field without quotes");
     std::string field;
-    for (;; ++at) {
+    if (text[at] != '"') {
+      field = text.substr(at, text.find_first_of(",\r\n", at) - at);
+      at += field.size();
+      return field;
+    }
+    for (++at;; ++at) {
       if (at >= text.size()) refuse("ends within a field");
       if (text[at] == '"' && text[++at] != '"') return field;  // behind the last character stands a zero
       field += text[at];
     }
   };
-  while (at < text.size()) {
+  if (text.starts_with("Class Index,") || text.starts_with("\"Class Index\",")) at = text.find_first_of("\r\n");  // Kaggle's header
+  while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)
-      fail("{} holds class '{}' at news {}, expected 1 to {}", file.path(), label, split.count, kClasses);
+      fail("{} holds class '{}' at news {}, expected 1 to {}", file.path(), with_visible_bytes(label.substr(0, 20)), split.count, kClasses);
     split.labels.push_back(label[0] - '1');
     split.samples.resize(split.samples.size() + kCells);
     for (int i = 0; i < 2; ++i) {
       if (text[at++] != ',') refuse("has less than three fields");
       count_words(next_field(), split.samples.data() + split.samples.size() - kCells);
     }
-    if (at < text.size() && text[at] == '\r') ++at;
-    if (at < text.size() && text[at++] != '\n') refuse("has more than three fields");
+    if (at < text.size() && text[at] != '\r' && text[at] != '\n') refuse("has more than three fields");
     ++split.count;
   }
   REQUIRE(split.count > 0, "{} holds no news", file.path());
@@ -66,19 +77,15 @@ Split load_split(const std::filesystem::path& plain) {
 }  // namespace
 
 Dataset load_ag_news(const std::string& directory) {
-  std::filesystem::path folder = directory;
-  if (std::filesystem::is_directory(folder / "ag_news_csv")) folder /= "ag_news_csv";
-  REQUIRE(std::filesystem::is_directory(folder),
-          "the folder {} of ag_news is missing: get ag_news_csv, to which github.com/zhangxiangxiao/Crepe links, and name the folder "
-          "with train.csv and test.csv with --data",
-          directory);
+  const std::string advice = "get ag_news_csv through the link at github.com/zhangxiangxiao/Crepe";
+  const auto folder = find_dataset({"ag_news", "train.csv", {"ag_news_csv"}, advice}, directory);
   Dataset dataset;
   dataset.name = "ag_news";
   dataset.shape = {SampleType::u8, {1, kCells, 1}};
   dataset.classes = kClasses;
   dataset.source = folder.string();
-  dataset.train = load_split(folder / "train.csv");
-  dataset.test = load_split(folder / "test.csv");
+  dataset.train = load_news(find_data_file(folder, "train.csv"));
+  dataset.test = load_news(find_data_file(folder, "test.csv"));
   return dataset;
 }
 

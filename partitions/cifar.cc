@@ -1,6 +1,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"
 
@@ -13,7 +14,7 @@ constexpr int kTrainFiles = 5;
 // A record: `labels` bytes, the last of which is the class, then the planes.
 void append_file(const std::filesystem::path& path, int64_t records, int64_t labels, int classes, Split& split) {
   const int64_t record_bytes = labels + kChannels * kPlane;
-  InputFile file(path.string());
+  InputFile file(find_data_file(path.parent_path(), path.filename()));
   AlignedVector<std::byte> bytes;
   file.read(records * record_bytes, "images", bytes);
   file.expect_end();
@@ -32,15 +33,10 @@ void append_file(const std::filesystem::path& path, int64_t records, int64_t lab
   split.count += records;
 }
 
-// `directory`, or the folder of the archive in it.
-std::filesystem::path find_folder(const std::string& directory, const char* name, const char* within, const char* files) {
-  const std::filesystem::path folder = std::filesystem::path(directory) / within;
-  if (std::filesystem::is_directory(folder)) return folder;
-  REQUIRE(std::filesystem::is_directory(directory),
-          "the folder {} of {} is missing: get the binary version from www.cs.toronto.edu/~kriz/cifar.html and name the folder with {} "
-          "with --data",
-          directory, name, files);
-  return directory;
+std::filesystem::path find_cifar(const std::string& directory, const std::string& name, const std::string& file) {
+  const std::string advice = fmt::format(
+      "run 'make data DATASET={}', which downloads the binary version; with FROM=PATH it converts an archive or the Python version", name);
+  return find_dataset({name, file, {name + "-batches-bin", name + "-binary", "cifar"}, advice}, directory);
 }
 
 Dataset start(const std::string& name, const std::filesystem::path& folder, int classes, int64_t records) {
@@ -57,7 +53,7 @@ Dataset start(const std::string& name, const std::filesystem::path& folder, int 
 }  // namespace
 
 Dataset load_cifar10(const std::string& directory, int64_t records) {
-  const auto folder = find_folder(directory, "cifar10", "cifar-10-batches-bin", "data_batch_1.bin to data_batch_5.bin");
+  const auto folder = find_cifar(directory, "cifar10", "data_batch_1.bin");
   Dataset dataset = start("cifar10", folder, 10, records);
   for (int i = 1; i <= kTrainFiles; ++i) append_file(folder / fmt::format("data_batch_{}.bin", i), records, 1, 10, dataset.train);
   append_file(folder / "test_batch.bin", records, 1, 10, dataset.test);
@@ -65,7 +61,7 @@ Dataset load_cifar10(const std::string& directory, int64_t records) {
 }
 
 Dataset load_cifar100(const std::string& directory, int64_t records) {
-  const auto folder = find_folder(directory, "cifar100", "cifar-100-binary", "train.bin and test.bin");
+  const auto folder = find_cifar(directory, "cifar100", "train.bin");
   Dataset dataset = start("cifar100", folder, 100, records);
   append_file(folder / "train.bin", kTrainFiles * records, 2, 100, dataset.train);
   append_file(folder / "test.bin", records, 2, 100, dataset.test);

@@ -14,11 +14,6 @@
 namespace skewbench::partitions {
 namespace {
 
-constexpr const char* kFashionMnistDirectory = "/usr/share/datasets/fashion-mnist";  // Debian's dataset-fashion-mnist
-constexpr const char* kCifar10Directory = "/usr/share/datasets/cifar-10";
-constexpr const char* kCifar100Directory = "/usr/share/datasets/cifar-100";
-constexpr const char* kAgNewsDirectory = "/usr/share/datasets/ag-news";
-
 // Exact sums of the bytes, so the order of summation does not matter. Of more than 1 GiB a sample in so many is read.
 void measure_channels(Dataset& dataset) {
   const auto channels = static_cast<std::size_t>(dataset.shape.dims[2]);
@@ -64,14 +59,13 @@ int64_t SampleShape::bytes() const { return elements() * element_bytes(type); }
 
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed) {
   const NameWithArgument parts = split_argument(name);
-  const auto folder = [&](const char* standard) { return data_dir.empty() ? standard : data_dir; };
   Dataset dataset;
   if (parts.name == "synthetic") dataset = make_synthetic(parts.has_argument ? parts.argument : kSyntheticRecipe, seed);
   else if (parts.name == "file" && parts.has_argument) dataset = load_image_file(parts.argument);
-  else if (name == "fashion_mnist") dataset = load_fashion_mnist(folder(kFashionMnistDirectory));
-  else if (name == "cifar10") dataset = load_cifar10(folder(kCifar10Directory));
-  else if (name == "cifar100") dataset = load_cifar100(folder(kCifar100Directory));
-  else if (name == "ag_news") dataset = load_ag_news(folder(kAgNewsDirectory));
+  else if (name == "fashion_mnist") dataset = load_fashion_mnist(data_dir);
+  else if (name == "cifar10") dataset = load_cifar10(data_dir);
+  else if (name == "cifar100") dataset = load_cifar100(data_dir);
+  else if (name == "ag_news") dataset = load_ag_news(data_dir);
   else fail_unknown("dataset", name, {"fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic"});
   dataset.name = name;
   measure_channels(dataset);
@@ -112,15 +106,10 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
 
 std::vector<Named> list_datasets() {
   return {
-      {"fashion_mnist", fmt::format("60,000 + 10,000 images of clothes, 28x28x1, 10 classes: gzipped or plain IDX files, by default in {}",
-                                    kFashionMnistDirectory)},
-      {"cifar10",
-       fmt::format("50,000 + 10,000 photographs, 32x32x3, 10 classes: the binary version's files, by default in {}", kCifar10Directory)},
-      {"cifar100",
-       fmt::format("50,000 + 10,000 photographs, 32x32x3, 100 classes: the binary version's files, by default in {}", kCifar100Directory)},
-      {"ag_news", fmt::format("120,000 + 7,600 news in 4 classes as counts of hashed words, 1x4096x1, for mlp and logistic: train.csv and "
-                              "test.csv, by default in {}",
-                              kAgNewsDirectory)},
+      {"fashion_mnist", "60,000 + 10,000 images of clothes, 28x28x1, 10 classes: gzipped or plain IDX files"},
+      {"cifar10", "50,000 + 10,000 photographs, 32x32x3, 10 classes: 'make data DATASET=cifar10' downloads them"},
+      {"cifar100", "50,000 + 10,000 photographs, 32x32x3, 100 classes: 'make data DATASET=cifar100' downloads them"},
+      {"ag_news", "120,000 + 7,600 news in 4 classes as counts of hashed words, 1x4096x1, for mlp and logistic: train.csv and test.csv"},
       {"file:PATH", "your own images: an HDF5 file, of build/bin/prepare or written as partitions/README.md shows"},
       {"synthetic:HxWxC,CLASSES,TRAIN,TEST",
        fmt::format("smooth patterns with noise, made up from the seed; without a recipe {}", kSyntheticRecipe)},

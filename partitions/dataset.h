@@ -65,7 +65,7 @@ struct Dataset {
 
 /// Loads "fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic" or "synthetic:HxWxC,CLASSES,TRAIN,TEST".
 ///
-/// `data_dir` is where the files are; empty means the default of the dataset (list_datasets() names it). `seed`
+/// `data_dir` is where the files are; empty means the folders of dataset_places() in data_folder.h. `seed`
 /// matters to synthetic data only. Throws one sentence for an unknown name, and for a file that is missing, truncated,
 /// too long, corrupt, of the wrong kind, or holds a label out of range: which file, what was found, what was expected.
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);

@@ -107,7 +107,7 @@ TEST(FashionMnist, RefusesWhatIsMissing) {
   TemporaryFolder folder;
   write_idx(folder);
   std::filesystem::remove(folder.path("train-labels-idx1-ubyte.gz"));
-  EXPECT_EQ(error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); }), folder.path("train-labels-idx1-ubyte.gz") + " is missing");
+  EXPECT_EQ(error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); }), folder.path("train-labels-idx1-ubyte") + " is missing");
   std::filesystem::create_directory(folder.path("train-labels-idx1-ubyte"));
   EXPECT_NE(error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); }).find("is not a file"), std::string::npos);
   EXPECT_NE(error_of([&] { load_dataset("fashion_mnist", folder.path("nowhere"), 1); }).find("nowhere"), std::string::npos);
@@ -223,7 +223,7 @@ TEST(Cifar100, TakesTheFineLabel) {
   EXPECT_EQ(std::to_integer<int>(dataset.train.sample(2, dataset.shape)[1]), 2 * 50 + 80);  // the first pixel's green
   write("train.bin", 5 * kRecords, 86);
   EXPECT_EQ(error_of([&] { load_cifar100(folder.path(), kRecords); }), train + " holds label 100 at record 14, expected 0 to 99");
-  EXPECT_NE(error_of([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("cs.toronto.edu"), std::string::npos);
+  EXPECT_NE(error_of([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("make data DATASET=cifar100"), std::string::npos);
 }
 
 // Cells of the hashes, computed with another program: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.
@@ -240,15 +240,28 @@ TEST(AgNews, CountsWordsInTheCellsOfTheirHashes) {
   for (int64_t i = 0; i < 2 * dataset.shape.bytes(); ++i)
     if (const int count = std::to_integer<int>(dataset.train.bytes()[static_cast<std::size_t>(i)])) counts[i] = count;
   EXPECT_EQ(counts, (std::map<int64_t, int>{{2332, 3}, {1410, 1}, {208, 1}, {3542, 1}}));
-  for (const auto& [bytes, expected] :
-       std::vector<std::pair<std::string, std::string>>{{"\"5\",\"a\",\"b\"", "holds class '5' at news 0, expected 1 to 4"},
-                                                        {good + "\"2\",\"a\"\n", "has less than three fields at news 2"},
-                                                        {good + "\"2\",\"a\",\"b\",\"c\"", "has more than three fields at news 2"},
-                                                        {good + "\"2\",\"a\",\"b", "ends within a field at news 2"},
-                                                        {"2,a,b", "has a field without quotes at news 0"},
-                                                        {"", "holds no news"}}) {
+  for (const auto& [bytes, expected] : std::vector<std::pair<std::string, std::string>>{
+           {"\"5\",\"a\",\"b\"", "holds class '5' at news 0, expected 1 to 4"},
+           {good + "\"2\",\"a\"\n", "has less than three fields at news 2"},
+           {good + "\"2\",\"a\",\"b\",\"c\"", "has more than three fields at news 2"},
+           {good + "\"2\",\"a\",\"b", "ends within a field at news 2"},
+           {"2\xc2\xa0,a,b", "holds class '2\\xc2\\xa0' at news 0, expected 1 to 4"},
+           {std::string("\xff\xfe\"\0", 4), "holds zero bytes, as UTF-16 text does: save it as UTF-8"},
+           {"", "holds no news"}}) {
     folder.write("train.csv", bytes);
     EXPECT_EQ(error_of([&] { load_dataset("ag_news", folder.path(), 1); }), path + " " + expected);
+  }
+}
+
+TEST(AgNews, ReadsWhatOtherProgramsWrite) {
+  TemporaryFolder folder;
+  folder.write("test.csv", "\"3\",\"a\",\"b, c\"\n\"1\",\"d\",\"e\"\n");
+  for (const char* text :
+       {"\xef\xbb\xbf\"3\",a,\"b, c\"\r\n1,d,e\r\n\r\n", "Class Index,Title,Description\n3,a,b c\n1,d,e", "3,a,b c\r1,d,e\r"}) {
+    folder.write("train.csv", text);
+    const Dataset dataset = load_ag_news(folder.path());
+    EXPECT_EQ(dataset.train.labels, dataset.test.labels) << text;
+    EXPECT_EQ(dataset.train.samples, dataset.test.samples) << text;
   }
 }
 

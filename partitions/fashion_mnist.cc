@@ -1,6 +1,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"
 
@@ -10,11 +11,6 @@ namespace {
 constexpr uint32_t kImagesMagic = 0x803, kLabelsMagic = 0x801;  // type 8 = unsigned byte, with 3 and 1 dimensions
 constexpr uint32_t kSide = 28;
 constexpr int kClasses = 10;
-
-InputFile open_idx(const std::filesystem::path& directory, const std::string& name) {
-  const std::filesystem::path plain = directory / name;
-  return InputFile(std::filesystem::exists(plain) ? plain.string() : plain.string() + ".gz");
-}
 
 int64_t read_count(InputFile& file, uint32_t expected_magic, const char* kind) {
   const uint32_t magic = file.read_big_endian("magic number");
@@ -27,14 +23,14 @@ int64_t read_count(InputFile& file, uint32_t expected_magic, const char* kind) {
 
 Split load_split(const std::filesystem::path& directory, const std::string& prefix) {
   Split split;
-  InputFile images = open_idx(directory, prefix + "-images-idx3-ubyte");
+  InputFile images(find_data_file(directory, prefix + "-images-idx3-ubyte"));
   split.count = read_count(images, kImagesMagic, "images");
   const uint32_t height = images.read_big_endian("height"), width = images.read_big_endian("width");
   REQUIRE(height == kSide && width == kSide, "{} holds images of {}x{}, expected {}x{}", images.path(), height, width, kSide, kSide);
   images.read(split.count * kSide * kSide, "images", split.samples);
   images.expect_end();
 
-  InputFile labels = open_idx(directory, prefix + "-labels-idx1-ubyte");
+  InputFile labels(find_data_file(directory, prefix + "-labels-idx1-ubyte"));
   const int64_t label_count = read_count(labels, kLabelsMagic, "labels");
   REQUIRE(label_count == split.count, "{} holds {} labels, expected {}, as {} has images", labels.path(), label_count, split.count,
           images.path());
@@ -52,15 +48,15 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
 }  // namespace
 
 Dataset load_fashion_mnist(const std::string& directory) {
-  REQUIRE(std::filesystem::is_directory(directory),
-          "the folder {} of fashion_mnist is missing: install Debian's dataset-fashion-mnist or name another with --data", directory);
+  const std::string advice = "install it with 'make deps' or Debian's dataset-fashion-mnist";
+  const auto folder = find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
   Dataset dataset;
   dataset.name = "fashion_mnist";
   dataset.shape = {SampleType::u8, {kSide, kSide, 1}};
   dataset.classes = kClasses;
-  dataset.source = directory;
-  dataset.train = load_split(directory, "train");
-  dataset.test = load_split(directory, "t10k");
+  dataset.source = folder.string();
+  dataset.train = load_split(folder, "train");
+  dataset.test = load_split(folder, "t10k");
   return dataset;
 }
 

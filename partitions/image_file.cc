@@ -7,6 +7,7 @@
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
 #include "partitions/loaders.h"
+#include "partitions/value_name.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -50,7 +51,8 @@ Array open_array(hid_t file, const std::string& path, const std::string& name, c
   const Handle space = hdf5::take(H5Dget_space(array.set), H5Sclose, "{} cannot be read", array.name);
   const int rank = H5Sget_simple_extent_ndims(space);
   REQUIRE(rank == std::ssize(axes), "{} has {} dimensions, expected {}: {}", array.name, rank, axes.size(), fmt::join(axes, ", "));
-  REQUIRE(H5Tget_class(array.type) == H5T_INTEGER, "{} holds no integers", array.name);
+  REQUIRE(H5Tget_class(array.type) == H5T_INTEGER, "{} holds no integers: write pixels as uint8 from 0 to 255, and labels as int32",
+          array.name);
   array.dims.resize(axes.size());
   hdf5::check(H5Sget_simple_extent_dims(space, array.dims.data(), nullptr), "{} cannot be read", array.name);
   for (std::size_t i = 0; i < axes.size(); ++i) REQUIRE(array.dims[i] > 0, "{} holds no {}", array.name, axes[i]);
@@ -59,7 +61,12 @@ Array open_array(hid_t file, const std::string& path, const std::string& name, c
 }
 
 void read(const Array& array, hid_t type, void* out) {
-  hdf5::check(H5Dread(array.set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, out), "{} cannot be read", array.name);
+  const Handle properties = hdf5::take(H5Dget_create_plist(array.set), H5Pclose, "{} cannot be read", array.name);
+  if (H5Dread(array.set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, out) >= 0) return;
+  const std::string reason = hdf5::error_text();
+  REQUIRE(H5Pall_filters_avail(properties) > 0, "{} uses a compression that this HDF5 lacks: write it uncompressed or with gzip",
+          array.name);
+  fail("{} cannot be read: {}", array.name, reason);
 }
 
 std::vector<int64_t> read_integers(const Array& array) {
@@ -70,8 +77,13 @@ std::vector<int64_t> read_integers(const Array& array) {
 
 Split load_split(hid_t file, const std::string& path, const std::string& part, std::vector<int64_t>& shape) {
   const Array images = open_array(file, path, part + "/images", {"samples", "height", "width", "channels"});
-  REQUIRE(H5Tget_size(images.type) == 1 && H5Tget_sign(images.type) == H5T_SGN_NONE, "{} must be of type uint8", images.name);
+  REQUIRE(H5Tget_size(images.type) == 1 && H5Tget_sign(images.type) == H5T_SGN_NONE,
+          "{} must be of type uint8: scale the pixels to 0 to 255 and write images.astype('uint8')", images.name);
   shape.assign(images.dims.begin() + 1, images.dims.end());
+  REQUIRE(shape[0] > 4 || shape[1] <= 4 || shape[2] <= 4,
+          "{} has the shape [{}], which looks like channels first: write images.transpose(0, 2, 3, 1) for [samples, height, width, "
+          "channels], or swap height and width if there really are {} channels",
+          images.name, fmt::join(images.dims, ", "), shape[2]);
   const Array labels = open_array(file, path, part + "/labels", {"samples"});
   REQUIRE(labels.dims[0] == images.dims[0], "{} has {} labels for {} images", labels.name, labels.dims[0], images.dims[0]);
 
@@ -95,8 +107,9 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
 }  // namespace
 
 Dataset load_image_file(const std::string& path) {
-  hdf5::silence();
-  const Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose, "{} is not a readable HDF5 file", path);
+  const Handle file = hdf5::open_input(path);
+  REQUIRE(H5Lexists(file, "source_keys", H5P_DEFAULT) <= 0 || hdf5::read_text(file, kContentDigits),
+          "{} is incomplete: run the same prepare command again to finish it", path);
   Dataset dataset;
   dataset.source = path;
   std::vector<int64_t> train, test;

@@ -58,6 +58,8 @@ std::string InputFile::read_text() {
     got = read_some(reinterpret_cast<std::byte*>(text.data() + old_size), kChunk);
     text.resize(old_size + static_cast<std::size_t>(got));
   }
+  REQUIRE(text.find('\0') == text.npos, "{} holds zero bytes, as UTF-16 text does: save it as UTF-8", path_);
+  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
   return text;
 }
 

@@ -26,7 +26,7 @@ class InputFile {
   /// holds, so a corrupt length in a header cannot ask for more than that.
   void read(int64_t count, const char* what, AlignedVector<std::byte>& out);
 
-  /// All that follows.
+  /// The rest of the file, without a UTF-8 byte order mark. Throws for UTF-16 and UTF-32.
   std::string read_text();
 
   /// Throws if the file goes on.

@@ -1,4 +1,5 @@
 // The loaders behind load_dataset(), one per kind of data. They fill name, shape, classes, source, train and test.
+// `directory` is the value of --data and may be empty; data_folder.h describes the search.
 #pragma once
 
 #include <cstdint>
@@ -13,16 +14,16 @@ namespace skewbench::partitions {
 /// Counts are those of the files. Refuses images that are not 28x28 and labels above 9.
 Dataset load_fashion_mnist(const std::string& directory);
 
-/// The "binary version" of CIFAR-10, in `directory` or its folder cifar-10-batches-bin: data_batch_1.bin .. _5.bin and
+/// The "binary version" of CIFAR-10: data_batch_1.bin .. _5.bin and
 /// test_batch.bin, each of `records` records of one label and 3 planes (R, G, B) of 32x32 bytes, converted to H, W, C.
 /// The published files have 10,000 records each; refuses any other length.
 Dataset load_cifar10(const std::string& directory, int64_t records = 10000);
 
-/// The same of CIFAR-100, in `directory` or its folder cifar-100-binary: train.bin of 5 * `records` and test.bin of `records` records of
+/// The same of CIFAR-100: train.bin of 5 * `records` and test.bin of `records` records of
 /// a coarse label, which is not looked at, a fine one and the planes.
 Dataset load_cifar100(const std::string& directory, int64_t records = 10000);
 
-/// train.csv and test.csv of AG News, each with .gz or without, in `directory` or its folder ag_news_csv: lines of "CLASS","TITLE","TEXT"
+/// train.csv and test.csv of AG News, each with .gz or without: CSV lines of "CLASS","TITLE","TEXT"
 /// with CLASS from 1 to 4 and a quote within a field written twice. A sample is how often the words of title and text occur, at most 255
 /// times, in the cell of their hash, [1, 4096, 1]: a word is a run of ASCII letters and digits, in small letters, and its hash the low 12
 /// bits of 32-bit FNV-1a. Words that meet in a cell are counted together.

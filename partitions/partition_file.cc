@@ -50,9 +50,7 @@ class Writer {
 
 class Reader {
  public:
-  explicit Reader(const std::string& path) : path_(path), file_(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose) {
-    REQUIRE(file_ >= 0, "{} is not a readable HDF5 file", path_);
-  }
+  explicit Reader(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
 
   std::vector<int64_t> dataset(const char* name, std::vector<hsize_t>& dims) {
     Handle set(H5Dopen2(file_, name, H5P_DEFAULT), H5Dclose);
@@ -133,7 +131,6 @@ void write_partition_file(const std::string& path, const PartitionFile& file) {
 
 PartitionFile read_partition_file(const std::string& path) {
   REQUIRE(fs::exists(path), "{} is missing", path);
-  hdf5::silence();
   Reader reader(path);
   reader.check(reader.text("schema") == kSchema, "schema");
   const auto version = reader.number<int64_t>("schema_version", H5T_NATIVE_INT64);

@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "partitions/data_warnings.h"
 #include "partitions/dataset.h"
 #include "partitions/feature_skew.h"
 #include "partitions/histogram_view.h"
@@ -65,6 +66,7 @@ void run(const Options& options) {
   REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
           "skew '{}' changes images, which a file of shares cannot say: name it to train itself", skew_name);
   const Dataset dataset = load_dataset(located, options.data, options.seed);
+  for (const std::string& warning : data_warnings(dataset)) fmt::print("WARNING: {}\n", warning);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
   file.partition = make_partition(skew, dataset.train.labels, dataset.classes, options.workers, options.seed, data_name, &dataset);
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);

@@ -38,8 +38,7 @@ fs::path find_file(const std::string& path, const std::string& folder) {
 /// What a file of build/bin/prepare says itself; nothing for any other.
 std::optional<std::string> written_digits(const fs::path& path) {
   hdf5::silence();
-  const hdf5::Handle file(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose);
-  return file.is_open() ? hdf5::read_text(file, kContentDigits) : std::nullopt;
+  return H5Fis_hdf5(path.c_str()) > 0 ? hdf5::read_text(hdf5::open_input(path), kContentDigits) : std::nullopt;
 }
 
 /// As `crc32 FILE` and Python's zlib.crc32 print it.

@@ -22,6 +22,7 @@
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/training.h"
 #include "kernels/base/partial_file.h"
+#include "partitions/data_warnings.h"
 
 namespace skewbench::train {
 
@@ -78,6 +79,13 @@ std::string describe_by_hand(const device::Queue& queue) {
 /// "host", or the device's name.
 std::string describe_device(const device::Queue* queue) { return queue ? device::properties().name : "host"; }
 
+/// The warnings about a case's data and options, in one line.
+std::string joined_warnings(const Settings& settings, const partitions::Dataset& dataset) {
+  std::vector<std::string> warnings = partitions::data_warnings(dataset);
+  if (!settings.warning.empty()) warnings.push_back(settings.warning);
+  return fmt::format("{}", fmt::join(warnings, "; "));
+}
+
 /// For errors that are the same on all ranks.
 template <class Action>
 auto agreed(Action action) {
@@ -122,7 +130,7 @@ class TrainingRun {
     progress.headline(settings_.case_string);
     progress.headline(summary());
     if (settings_.preflight) progress.headline("preflight: " + preflight_);
-    if (!settings_.warning.empty()) progress.headline("WARNING: " + settings_.warning);
+    if (!warning_.empty()) progress.headline("WARNING: " + warning_);
     const double steps_per_unit = settings_.eval_every_is_steps ? 1 : static_cast<double>(steps_per_epoch_);
     const auto evaluations = evaluation_steps(settings_.eval_every * steps_per_unit, steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress.headline("WARNING: " + warning);
@@ -209,7 +217,7 @@ class TrainingRun {
     if (settings_.threads > 1) description.environment.emplace_back("threads", fmt::format("{}", settings_.threads));
     if (settings_.preflight) description.environment.emplace_back("preflight", preflight_);
     if (!past_.history.empty()) description.environment.emplace_back("continued", past_.history);
-    if (!settings_.warning.empty()) description.environment.emplace_back("warning", settings_.warning);
+    if (!warning_.empty()) description.environment.emplace_back("warning", warning_);
     if (!settings_.variant.empty()) description.environment.emplace_back("variant", settings_.variant);
     description.topology = topology_texts_;
     const Task<T>& task = run_.task();
@@ -396,6 +404,7 @@ class TrainingRun {
   const Settings& settings_;
   const exchange::Communicator& communicator_;
   const CaseData data_;
+  const std::string warning_ = joined_warnings(settings_, data_.dataset);
   const harness::Cores cores_;
   const std::string build_ = build_hash(settings_.options.text("algorithm"), settings_.options.text("model"));
   Training<T> training_;

@@ -11,10 +11,7 @@ using hdf5::Handle;
 
 class File {
  public:
-  explicit File(const std::string& path) : path_(path) {
-    hdf5::silence();
-    file_ = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDONLY, hdf5::reader_access()), H5Fclose, "{} cannot be read", path);
-  }
+  explicit File(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
 
   double fact(const char* name) const {
     const std::string text = hdf5::read_text(file_, name).value_or("");

@@ -156,7 +156,7 @@ TEST(Plan, MeasuredTimesStandBesidePredictions) {
   const std::string table = printed([] { print_measured(write_result("plan_test.h5")); });
   EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.05 ms   1.50\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us    225 us   2.00*\n"), std::string::npos) << table;
-  EXPECT_REFUSED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 cannot be read");
+  EXPECT_REFUSED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 is not a readable HDF5 file");
 }
 
 }  // namespace

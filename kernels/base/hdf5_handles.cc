@@ -1,5 +1,8 @@
 #include "kernels/base/hdf5_handles.h"
 
+#include <cerrno>
+#include <cstring>
+
 namespace skewbench::hdf5 {
 
 void silence() { H5Eset_auto2(H5E_DEFAULT, nullptr, nullptr); }
@@ -24,6 +27,18 @@ Handle reader_access() {
   Handle list = take(H5Pcreate(H5P_FILE_ACCESS), H5Pclose, "an HDF5 property list cannot be made");
   check(H5Pset_metadata_read_attempts(list, kAttempts), "attempts to read cannot be limited");
   return list;
+}
+
+Handle open_input(const std::string& path) {
+  silence();
+  Handle file(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose);
+  if (file.is_open()) return file;
+  const std::string reason = error_text();
+  REQUIRE(reason != std::strerror(EWOULDBLOCK), "{} is open for writing in another program: close it there", path);
+  REQUIRE(reason.find("already open for write") == reason.npos,
+          "{} is open for writing in another program: close it there, or run 'h5clear -s' on it if that program was killed", path);
+  REQUIRE(reason != std::strerror(ENOLCK), "{} is on a file system without locks: set HDF5_USE_FILE_LOCKING=FALSE", path);
+  fail("{} is not a readable HDF5 file: {}", path, reason);
 }
 
 Handle text_type() {

@@ -45,6 +45,9 @@ std::string error_text();
 /// is read again for about 0.1 s (a writer is at it), then the read fails. HDF5's own 100 attempts double their pause each.
 Handle reader_access();
 
+/// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
+Handle open_input(const std::string& path);
+
 /// UTF-8 text of any length, which readers such as h5py take for text; they take a fixed length for bytes.
 Handle text_type();
 

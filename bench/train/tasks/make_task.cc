@@ -2,6 +2,8 @@
 
 #include <zlib.h>
 
+#include <algorithm>
+
 #include "bench/train/models/models.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/collaboration.h"
@@ -46,7 +48,10 @@ QuadraticsData quadratics_of(const Settings& settings) {
 InputTransform input_transform(const partitions::Dataset& dataset) {
   InputTransform transform;
   for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
-    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant: it cannot be scaled to unit variance", c, dataset.name);
+    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
+            dataset.channel_mean[c],
+            std::ranges::max(dataset.channel_std) > 0 ? fmt::format("remove it with numpy.delete(images, {}, axis=3)", c)
+                                                      : "all training images are blank, so write them again with values from 0 to 255");
     transform.mean.push_back(static_cast<float>(dataset.channel_mean[c]));
     transform.scale.push_back(static_cast<float>(1 / dataset.channel_std[c]));
   }

@@ -188,8 +188,7 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
 
 QuadraticsData load_quadratics(const std::string& path) {
   REQUIRE(std::filesystem::is_regular_file(path), "{} is missing", path);
-  hdf5::silence();
-  const auto file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose, "{} is not a readable HDF5 file", path);
+  const auto file = hdf5::open_input(path);
   auto [a, a_dims] = read(file, path, "A", 3);
   auto [b, b_dims] = read(file, path, "b", 2);
   auto [x0, x0_dims] = read(file, path, "x0", 1);
