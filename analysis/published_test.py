@@ -82,7 +82,7 @@ class SweepTest(unittest.TestCase):
         for path in twins:
             cases = grid.read(path, sweep_cases.TRAIN.resolve()).cases
             self.assertEqual(len(cases), len(papers.cases_of(path)), path)
-            self.assertEqual(len({case.stem for case in cases if len(case.stem) <= grid.LONGEST}), len(cases), "names of files")
+            self.assertEqual(len({case.stem for case in cases if len(case.stem) <= 73}), len(cases), "names of files")
             written = {case.config["algorithm"] for case in cases}  # without parameters at their defaults, as results have it
             for cell in published.load_table(path.stem[:-len("-small")]).cells:
                 if "algorithm" in cell.ours:

@@ -80,7 +80,8 @@ def collect(name, folder, expected, train=None):
 
 def find_case(folder, case, now=None):
     """What became of one grid.Case: a cells.Case. Reads the files of that case alone; `now`: the folder as it was seen a moment ago."""
-    found, now = _one_run_a_case(read_folder(folder, case.stem)[0], []), now or states.Folder(folder)
+    now = now or states.Folder(folder)
+    found = _one_run_a_case(read_folder(folder, now.find(case))[0], [])
     return _case_of(found[case.name], case.build_hash, now) if case.name in found else _without_run(case, now)
 
 
@@ -114,7 +115,7 @@ def _case_of(run, build, now):
 
 
 def _without_run(case, now):
-    state, reason = now.state(case.stem)
+    state, reason = now.state(now.find(case))
     path = now.folder / f"{case.stem}.h5"
     if path.exists():  # the driver will not overwrite it
         try:

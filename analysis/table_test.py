@@ -88,10 +88,10 @@ class TableTest(ExampleRuns):
         self.assertEqual((cell.cost_text(5, "measured"), cell.cost_text(50, "measured")), ("0.0 s", "-"))
 
     def test_a_task_without_classes_shows_its_loss(self):
-        self.write([[NAN, NAN], [NAN, NAN]], average=[NAN, 0.75])
+        with_classes = self.write([[NAN, NAN], [NAN, NAN]], average=[NAN, 0.75])
         self.assertNotIn("Loss", self.text(self.sweep()))
         self.write([[NAN, NAN], [NAN, NAN]], {"dataset": "quadratics"}, loss_of_average=[2.0, 0.125])
-        (self.folder / "train_fashion_mnist_lenet_group_ring_n2_iid_d_psgd_seed1.h5").unlink()
+        with_classes.unlink()
         self.assertRegex(self.text(self.sweep()), r"Loss of the averaged model[^0-9]*0\.125")
 
     def test_a_nan_seed_spoils_the_mean(self):

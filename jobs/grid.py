@@ -30,10 +30,10 @@ Options are those of `train --list`, by their names without dashes; `train --sho
 the analysis read sweep files here.
 """
 
+import collections
 import concurrent.futures
 import difflib
 import functools
-import hashlib
 import itertools
 import re
 import subprocess
@@ -45,10 +45,11 @@ try:
 except ImportError:  # before Python 3.11
     import tomli as tomllib
 
+from jobs import file_names
+
 TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defaults": dict, "grid": list, "tune": dict, "target": dict,
        "mpi": dict, "source": str, "finding": list, "table": str}
 
-LONGEST = 225  # letters of a name before what follows it, as in NAME.step-1000000.checkpoint: file systems take 255
 LAUNCH = ("ranks", "nodes", "mpi")  # what a [[grid]] may state besides options of the driver
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -85,6 +86,11 @@ class Case:
     build: Path = ROOT / "build"  # the folder of the program that runs it
     environment: dict = field(default_factory=dict)  # what its MPI setting adds, on every rank
     launcher: str = ""  # what its MPI setting wants in a job
+    stem: str = ""  # the name of its files without a suffix; states.Folder.find() replaces it by that of existing files
+    shares_digits: bool = False  # another case of the sweep has the same digits by chance, so only the whole stem identifies it
+
+    def __post_init__(self):
+        self.stem = self.stem or file_names.stem(self.name, self.config)
 
     @property
     def ranks(self):
@@ -98,13 +104,6 @@ class Case:
     @functools.cached_property
     def name(self):
         return full_name(self.text, self.config)
-
-    @functools.cached_property
-    def stem(self):
-        """The name of its files: CASE, as the driver names it, or CASE_ranks4_nodes2_mpi-tcp. The end of a long one is a hash of it."""
-        stem = re.sub("[/:]", "_", self.text) + "".join(f"_{name}{'-' if name == 'mpi' else ''}{self.config[name]}"
-                                                        for name in LAUNCH if name in self.config)
-        return stem if len(stem) <= LONGEST else f"{stem[:LONGEST - 9]}_{hashlib.sha256(stem.encode()).hexdigest()[:8]}"
 
     @property
     def train(self):
@@ -240,6 +239,15 @@ def _label(cases):
         case.label = "/".join(part for part in own if part not in shared) or case.name
 
 
+def _name_files(cases):
+    """Names the files of each case after the options in which the cases differ."""
+    varied = {option for case in cases for option, _ in case.config.items() ^ cases[0].config.items()}
+    counts = collections.Counter(file_names.digits(case.name) for case in cases)
+    for case in cases:
+        case.stem = file_names.stem(case.name, case.config, varied)
+        case.shares_digits = counts[file_names.digits(case.name)] > 1
+
+
 class SweepFile:
     """A checked sweep file beside the driver that knows its options. `overrides` are "OPTION=VALUE", put above the file.
 
@@ -345,4 +353,5 @@ def read(path, train, overrides=(), guess=False):
     sweep.cases = list(first.values())
     sweep.merged = len(cases) - len(sweep.cases)
     _label(sweep.cases)
+    _name_files(sweep.cases)
     return sweep

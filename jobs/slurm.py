@@ -162,7 +162,7 @@ def main(arguments):
         sweep = grid.read(options.sweep, train, options.set)
         folder = Path(options.results).resolve() / sweep.name
         now = states.Folder(folder)
-        due = [case for case in sweep.cases if now.state(case.stem)[0] in states.DUE]
+        due = [case for case in sweep.cases if now.state(now.find(case))[0] in states.DUE]
         for case in due:
             if cluster["march"] and case.train == train:  # this node's program names the cases, and that of the others runs them
                 case.build = case.build.with_name(f"{case.build.name}-{cluster['march']}")

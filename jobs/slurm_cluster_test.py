@@ -68,7 +68,7 @@ class SlurmCluster(unittest.TestCase):
         return self.cluster.ask("squeue", "--array", "--noheader", "--format=%F_%K").split()
 
     def log(self, seed):
-        return "".join(path.read_text() for path in self.folder.glob(f"slurm/small/*_seed{seed}_*.log"))
+        return "".join(path.read_text() for path in self.folder.glob(f"slurm/small/seed{seed}-*.log"))
 
     def starts(self, seed):
         """The nodes where the job of a case began, in the order of its starts."""
@@ -100,7 +100,7 @@ class SlurmCluster(unittest.TestCase):
 
     def bits(self, results):
         return {path.name: {name: contents(path)[0][name].tobytes() for name in BITS}
-                for path in self.folder.glob(f"{results}/small/*=0.1.h5")}
+                for path in self.folder.glob(f"{results}/small/seed?-????????.h5")}
 
     def test_every_case_ends_once_with_the_bits_of_a_local_run(self):
         self.submit()

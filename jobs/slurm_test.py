@@ -84,16 +84,16 @@ class ScriptTest(FakeDriver):
         for script in sorted((self.results / "trial/slurm").glob("*.sh")):
             asked = re.search(r"#SBATCH --nodes=(\d) --ntasks-per-node=(\d) .*\n#SBATCH --gres=gpu:(\d)", script.read_text()).groups()
             for line in script.with_suffix(".txt").read_text().splitlines():
-                name = re.search(r"seed1(.*)\.h5", line)[1] or re.search(r"_(n\d+)_", line)[1]
+                name = re.search(r"([^/]*)-\w{8}\.h5", line)[1]
                 jobs[name] = *asked, re.split(" --(variant|workers)", line)[0]
         here = f"{self.root}/build-x86-64-v3/bin/train"
         self.assertEqual(jobs, {
-            "_ranks1_mpi-tcp": ("1", "1", "1", f"mpirun -np 1 --bind-to core env UCX_TLS=tcp,self {here}"),
-            "_ranks8_mpi-tcp": ("1", "8", "8", f"mpirun -np 8 --bind-to core env UCX_TLS=tcp,self {here}"),
-            "_ranks2_mpi-tcp": ("1", "2", "2", f"mpirun -np 2 --bind-to core env UCX_TLS=tcp,self {here}"),
-            "_ranks16_mpi-tcp": ("2", "8", "8", f"mpirun -np 16 --bind-to core env UCX_TLS=tcp,self {here}"),
-            "_nodes1_mpi-other": ("1", "8", "8", f"srun --mpi=pmi2 --ntasks=8 --cpu-bind=cores {self.root}/build-mpich/bin/train"),
-            "_nodes2_mpi-other": ("2", "8", "8", f"srun --mpi=pmi2 --ntasks=16 --cpu-bind=cores {self.root}/build-mpich/bin/train"),
+            "n16-ranks1-tcp": ("1", "1", "1", f"mpirun -np 1 --bind-to core env UCX_TLS=tcp,self {here}"),
+            "n16-ranks8-tcp": ("1", "8", "8", f"mpirun -np 8 --bind-to core env UCX_TLS=tcp,self {here}"),
+            "n16-ranks2-tcp": ("1", "2", "2", f"mpirun -np 2 --bind-to core env UCX_TLS=tcp,self {here}"),
+            "n16-ranks16-tcp": ("2", "8", "8", f"mpirun -np 16 --bind-to core env UCX_TLS=tcp,self {here}"),
+            "n16-nodes1-other": ("1", "8", "8", f"srun --mpi=pmi2 --ntasks=8 --cpu-bind=cores {self.root}/build-mpich/bin/train"),
+            "n16-nodes2-other": ("2", "8", "8", f"srun --mpi=pmi2 --ntasks=16 --cpu-bind=cores {self.root}/build-mpich/bin/train"),
             "n4": ("1", "4", "4", f"mpirun -np 4 --bind-to core {here}"),
             "n32": ("2", "8", "8", f"mpirun -np 16 --bind-to core {here}")})
         self.assertEqual(output.count("#SBATCH --job-name"), 5, "cases that get the same share a job array")

@@ -20,6 +20,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from jobs import file_names
+
 # What was killed may have left half a line before it.
 LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?:, job (?P<job>\w+))?: .*"
                       r"|failed: (?P<failed>.*)|interrupted|exit (?P<exit>\d+)\b.*)$")
@@ -98,6 +100,24 @@ class Folder:
             self.names = {entry.name: entry for entry in os.scandir(folder)}
         except OSError:  # nothing has run yet, or a single file stands for a folder
             self.names = {}
+
+    @functools.cached_property
+    def _stems(self):
+        """{a stem, or its digits: [(priority, stem)]}. A result comes first, then a job in the queue, an unfinished run, a log."""
+        files = filter(None, map(file_names.FILE.fullmatch, self.names))
+        known = [({"h5": 0, "log": 3}.get(file["kind"], 2), file["stem"]) for file in files] + [(1, stem) for stem in self.queue]
+        stems = {}
+        for priority, stem in known:
+            for key in (stem, stem.rpartition("-")[2]):
+                stems.setdefault(key, []).append((priority, stem))
+        return stems
+
+    def find(self, case):
+        """Returns the stem of a grid.Case. A case that has files or a job under another name takes that name."""
+        keys = case.stem if case.shares_digits else file_names.digits(case.name), file_names.long_stem(case.name)
+        if found := [entry for key in keys for entry in self._stems.get(key, ())]:
+            case.stem = min(found)[1]
+        return case.stem
 
     def state(self, stem):
         """(state, reason) of a case by the stem of its files' names."""

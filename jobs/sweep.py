@@ -259,7 +259,7 @@ class Runner:
 
 def status(name, now, cases):
     """Lines about each case that runs or did not end well, then one with the numbers of all. `now`: the results folder, a states.Folder."""
-    found = {case.stem: now.state(case.stem) for case in cases}
+    found = {stem: now.state(stem) for stem in map(now.find, cases)}
     for case in cases:
         state, reason = found[case.stem]
         if state in ("RUNNING", "FAILED", "INTERRUPTED"):
@@ -330,6 +330,9 @@ def act(options):
         return 0
     runner = Runner(sweep, folder, display, "" if options.again == "all" else options.again)
     if options.dry_run:
+        now = states.Folder(folder)
+        for case in cases:
+            now.find(case)
         display.keep(*(shlex.join(runner.command(case)) for case in local(cases, display)))
         return 0
     try:

@@ -10,6 +10,7 @@ import sys
 import tempfile
 import time
 import unittest
+import zlib
 from pathlib import Path
 
 from analysis.example_results import write_example
@@ -86,6 +87,11 @@ exec "$@"
 """
 
 
+def stem(skew):
+    """Returns the name of a case's files in a sweep that varies only the skew."""
+    return f"{skew}-{zlib.crc32(f'train:fashion_mnist/lenet/group/ring/n16/{skew}/d_psgd/seed1'.encode()):08x}"
+
+
 class FakeDriver(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory()
@@ -147,9 +153,8 @@ class AxesTest(FakeDriver):
         self.assertIn("4 PASSED", output)
         self.assertEqual(re.findall(r"(?m)^(mpi +ranks +iid|\w+ +[12] +85\.0)$", output), [
             "mpi    ranks    iid", "shared 1       85.0", "tcp    1       85.0", "shared 2       85.0", "tcp    2       85.0"])
-        stem = "train_fashion_mnist_lenet_group_ring_n16_iid_d_psgd_seed1"
-        self.assertEqual(sorted(path.stem for path in (self.results / "trial").glob("*.h5")),
-                         [f"{stem}_ranks{ranks}_mpi-{mpi}" for ranks in (1, 2) for mpi in ("shared", "tcp")])
+        self.assertEqual(sorted(path.stem[:-9] for path in (self.results / "trial").glob("*.h5")),
+                         [f"ranks{ranks}-{mpi}" for ranks in (1, 2) for mpi in ("shared", "tcp")])
         self.assertEqual((self.bin / "ranks").read_text().split(), ["1", "1", "2", "2"])
         self.assertIn("4 with a result, 0 to run", self.sweep("run")[1])
         self.write(self.FILE.replace("[1, 2]", "[1, 2, 3]") % (self.root / "build-other"))
@@ -196,8 +201,7 @@ class SweepTest(FakeDriver):
         self.assertEqual(re.findall("(?m)^(?:algo|d_psgd).*", output), ["algorithm    iid    label", "d_psgd      85.0  missing",
                                                                          "algorithm    iid  label", "d_psgd      85.0   85.0"])
         files = sorted(path.name for path in (self.results / "trial").iterdir())
-        stem = "train_fashion_mnist_lenet_group_ring_n16_iid_d_psgd_seed1"
-        self.assertEqual(files[:2], [f"{stem}.h5", f"{stem}.log"])
+        self.assertEqual(files[:2], [f"{stem('iid')}.h5", f"{stem('iid')}.log"])
         self.write('[[grid]]\nskew = ["iid", "label", "third"]\n')
         code, output = self.sweep("run")
         self.assertEqual(code, 0, output)
@@ -286,19 +290,18 @@ class SweepTest(FakeDriver):
         self.assertEqual(code, 0, output)
         self.assertIn("1 OUTDATED, 1 PASSED", output)
         self.assertEqual(self.starts(), ["iid", "label", "label"])
-        self.assertEqual([path.name for path in self.results.glob("trial/older-1/*")],
-                         ["train_fashion_mnist_lenet_group_ring_n16_label_d_psgd_seed1.h5"])
+        self.assertEqual([path.name for path in self.results.glob("trial/older-1/*")], [f"{stem('label')}.h5"])
         self.assertIn("2 PASSED", self.sweep("run", "--again", "all")[1])
         self.assertEqual(self.starts(), ["iid", "label", "label", "iid"])
 
     def test_what_cannot_be_written_costs_its_case_alone(self):
         self.write('[[grid]]\nskew = ["iid", "label", "third"]\n')
-        logs = [self.results / f"trial/train_fashion_mnist_lenet_group_ring_n16_{skew}_d_psgd_seed1.log" for skew in ("iid", "label")]
+        logs = [self.results / f"trial/{stem(skew)}.log" for skew in ("iid", "label")]
         logs[0].mkdir(parents=True)
         logs[1].write_bytes(bytes(1 << 20))  # and no file may be larger: this one is full
         code, output = self.sweep("run", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20)))
         self.assertEqual(code, 1, output)
-        self.assertRegex(output, r"1 FAILED, 2 PASSED in .*\nFAILED: train:.*/iid/.*\n  .*iid_d_psgd_seed1\.log: Is a directory\n$")
+        self.assertRegex(output, r"1 FAILED, 2 PASSED in .*\nFAILED: train:.*/iid/.*\n  .*iid-\w{8}\.log: Is a directory\n$")
         logs[0].rmdir()
         with open("/dev/full", "w") as full:  # where the words of the sweep go
             self.assertEqual(subprocess.run(self.command("run"), env=self.environment, stdout=full, timeout=60).returncode, 0)

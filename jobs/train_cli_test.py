@@ -285,12 +285,6 @@ class Files(TrainTest):
         self.assertEqual([path.name for path in self.out.iterdir()], ["x.h5"])
         self.assert_refused("exists", *small())
 
-    def test_an_out_folder_names_the_file_after_the_case(self):
-        code, _, errors = self.run_train(*small(), "--out", f"{self.out}/")
-        self.assertEqual(code, 0, errors)
-        case = self.run_train(*small(), "--show-case")[1].strip()
-        self.assertEqual([path.name for path in self.out.iterdir()], [re.sub("[/:]", "_", case) + ".h5"])
-
     def test_missing_and_corrupt_data(self):
         good = gzip.compress(idx([60000], bytes(i % 10 for i in range(60000))), 1)
         cases = [

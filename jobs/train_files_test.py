@@ -59,7 +59,7 @@ class OwnImages(FilesTest):
             code, _, errors = self.run_train(*line, "--out", f"{self.out}/", ranks=2)
             self.assertEqual(code, [0, 0], errors)
             result, = self.out.iterdir()
-            self.assertEqual(result.name, re.sub("[/:]", "_", case) + ".h5")
+            self.assertEqual(result.name[-11:], f"{zlib.crc32(case.encode()):08x}.h5")
             with h5py.File(result) as file:
                 self.assertEqual(file["partition/class_histogram"][()].sum(axis=0).tolist(), [8, 8, 8])
                 self.assertNotIn(str(self.folder), str([dict(file[group].attrs) for group in ("config", "topology")]))

@@ -25,7 +25,7 @@ sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ al
 import launch
 import sweep
 from analysis import cells, sweep_cases
-from jobs import grid
+from jobs import file_names, grid
 
 FARTHEST = 30  # places that a search may go; what has found nothing by then learns at no rate
 
@@ -86,6 +86,7 @@ class Tuner:
         def score(place):
             if place not in tried:
                 case, = self.file.cases([(options, self.file.tune, {"lr": rate_at(self.file.rates, place)})])
+                case.stem = file_names.stem(case.name, case.config, [*options, "lr"])
                 tried[place] = quality(self.run(case, f"{owner} lr={rate_at(self.file.rates, place)}"))
                 self.display.keep(f"  lr {rate_at(self.file.rates, place):<8g} {tried[place][1]}")
             return tried[place][0]

@@ -113,7 +113,7 @@ class Parser {
     threads_ = add("--threads", kThreadsSentence)->default_str("1");
     checkpoint_every_ = add("--checkpoint-every", kCheckpointSentence)->default_str(fmt::format("{}", CheckpointRules().seconds / 60));
     if_changed_ = add("--if-changed", kIfChangedSentence)->default_str("refuse");
-    out_ = add("--out", "the result file, NAME.h5; a folder with a slash at its end: named after the case in it");
+    out_ = add("--out", "the result file, NAME.h5; or FOLDER/ for FOLDER/TOPOLOGY-ALGORITHM-SKEW-DIGITS.h5");
     variant_ = add("--variant", "what tells this run from others of its case, for tables: ranks=4,mpi=tcp; no part of the case");
     case_string_ = add("--case", "all options in one string, as results and logs print it");
     preflight_ = flag("--preflight", kPreflightSentence);
@@ -268,7 +268,7 @@ int run(int argc, char** argv) {
     settings->variant = line.variant;
     settings->preflight = line.preflight;
     settings->threads = line.threads;
-    const std::string out = line.out.back() == '/' ? line.out + case_file_name(settings->case_string) + ".h5" : line.out;
+    const std::string out = line.out.back() == '/' ? result_path_in(line.out, settings->case_string, line.variant) : line.out;
     const std::string verdict =
         train_case(*settings, out, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator, line.checkpoints);
     return verdict == "STOPPED" ? kStoppedOnRequest : 0;

@@ -25,8 +25,6 @@
 namespace skewbench::train {
 namespace {
 
-constexpr std::size_t kLongestFileName = 255;  // of every common file system
-constexpr std::size_t kLongestSuffix = std::string_view(".step-1000000000000.checkpoint").size();
 constexpr double kClockToleranceSeconds = 2;  // the times compared are cut to seconds
 
 constexpr double kSilenceSeconds = 60;  // without a beat: more than clocks of hosts and caches of network file systems are off
@@ -104,8 +102,6 @@ ResultPaths::ResultPaths(const std::string& path) {
   REQUIRE(file.extension() == ".h5" && !name.empty(), "a result file must be named NAME.h5, not '{}'", path);
   static const std::regex kUnfinished(R"((.*)\.(running|interrupted-\d+))");
   REQUIRE(!std::regex_match(name, kUnfinished), "a result file cannot be named '{}': that is the name of an unfinished one", path);
-  REQUIRE(name.size() + kLongestSuffix <= kLongestFileName, "the name of the result file '{}' is longer than {} characters", path,
-          kLongestFileName - kLongestSuffix);
   folder = file.parent_path().empty() ? std::filesystem::path(".") : file.parent_path();
   complete = path;
   running = (folder / (name + ".running.h5")).string();
@@ -117,6 +113,13 @@ void require_startable(const ResultPaths& paths) {
           paths.folder.string());
   REQUIRE(access(paths.folder.c_str(), W_OK | X_OK) == 0, "{} cannot be written: the folder {} is not writable ({})", paths.complete,
           paths.folder.string(), std::strerror(errno));
+  // Ask the file system now, not at the first checkpoint: most take names of 255 characters, an encrypted home only 143.
+  const std::string longest = paths.name + ".step-1000000000000.checkpoint";
+  const int probe = open((paths.folder / longest).c_str(), O_PATH | O_CLOEXEC);
+  REQUIRE(probe >= 0 || errno != ENAMETOOLONG,
+          "{} needs a shorter name: its checkpoints get names of up to {} characters, longer than the file system allows", paths.complete,
+          longest.size());
+  if (probe >= 0) close(probe);
   REQUIRE(!exists(paths.complete), "{} exists already and is not overwritten", paths.complete);
   if (exists(paths.running)) require_dead_owner(paths.running);
 }

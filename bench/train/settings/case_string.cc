@@ -1,10 +1,12 @@
 #include "bench/train/settings/case_string.h"
 
 #include <fmt/ranges.h>
+#include <zlib.h>
 
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <filesystem>
 #include <set>
 
 #include "kernels/base/error.h"
@@ -38,6 +40,18 @@ std::vector<std::string> split_at_slashes(const std::string& text) {
     else parts.back() += c;
   }
   return parts;
+}
+
+/// An option's value as a part of a file name: label100 for label:100.
+std::string file_name_word(const std::string& value) {
+  constexpr std::size_t kLongestWord = 24;
+  std::string word;
+  for (std::size_t i = 0; i < value.size() && word.size() < kLongestWord; ++i) {
+    const auto at = [&](std::size_t k) { return static_cast<unsigned char>(value[k]); };
+    if (std::isalnum(at(i)) || at(i) == '.') word += value[i];
+    else if (i > 0 && !(std::isalpha(at(i - 1)) && std::isdigit(at(i + 1)))) word += '_';
+  }
+  return word;
 }
 
 }  // namespace
@@ -76,11 +90,24 @@ Options from_case_string(const std::string& text) {
   return options;
 }
 
-std::string case_file_name(const std::string& case_string) {
-  std::string name = case_string;
-  for (char& c : name)
-    if (c == '/' || c == ':') c = '_';
-  return name;
+std::string result_path_in(const std::string& folder, const std::string& case_string, const std::string& variant) {
+  const std::string run = variant.empty() ? case_string : case_string + " " + variant;
+  const std::string digits = fmt::format("-{:08x}", crc32_z(0, reinterpret_cast<const Bytef*>(run.data()), run.size()));
+  std::string long_name = run;
+  std::ranges::replace_if(long_name, [](char c) { return c == '/' || c == ':'; }, '_');
+
+  std::set<std::string> existing;  // sorted, so that all ranks choose the same
+  std::error_code ignored;         // a missing folder is reported when the result is created
+  for (const auto& entry : std::filesystem::directory_iterator(folder, ignored)) {
+    std::filesystem::path stem = entry.path().stem();
+    if (stem.extension() == ".running" || entry.path().extension() == ".checkpoint") stem = stem.stem();
+    const std::string name = stem.string();
+    if (!name.starts_with('.') && (name.ends_with(digits) || name == long_name)) existing.insert(name);
+  }
+  const Options options = from_case_string(case_string);
+  const auto word = [&](const char* option) { return file_name_word(options.text(option)); };
+  const std::string own = fmt::format("{}-{}-{}{}", word("topology"), word("algorithm"), word("skew"), digits);
+  return (std::filesystem::path(folder) / ((existing.empty() ? own : *existing.begin()) + ".h5")).string();
 }
 
 }  // namespace skewbench::train

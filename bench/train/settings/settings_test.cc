@@ -154,11 +154,6 @@ TEST(CaseString, RefusesWhatIsMalformed) {
   }
 }
 
-TEST(CaseString, AsAFileName) {
-  EXPECT_EQ(case_file_name("train:fashion_mnist/lenet/group/ring/n16/dirichlet:0.1/d_psgd/seed1/lr=0.1"),
-            "train_fashion_mnist_lenet_group_ring_n16_dirichlet_0.1_d_psgd_seed1_lr=0.1");
-}
-
 TEST(Options, RefuseAnUnknownNameWithTheNearest) {
   Options options;
   EXPECT_NE(refusal([&] { options.set("wrkers", "4"); }).find("'wrkers'; did you mean 'workers'"), std::string::npos);
