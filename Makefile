@@ -14,6 +14,8 @@ PREFIX ?= $(wildcard $(CURDIR)/.deps)
 DATA   ?= $(if $(PREFIX),$(wildcard $(PREFIX)/share/datasets/fashion-mnist))
 NVCC   ?= $(shell command -v nvcc 2>/dev/null)
 PYTHON := $(BUILD)/venv/bin/python
+# `python -m` must find this folder, and pip must not count foreign packages as installed.
+unexport PYTHONSAFEPATH PYTHONPATH
 comma  := ,
 
 # Debian's HDF5 is found by pkg-config; a PREFIX made by `make deps` comes first. Warnings in its headers are not ours.

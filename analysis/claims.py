@@ -69,7 +69,7 @@ def read_rows(path):
     """{case string: its last Row}; without a file none. Numbers that an earlier line has and a later one lacks stay."""
     rows = {}
     if path.exists():
-        with open(path, newline="", encoding="utf-8") as file:
+        with open(path, newline="", encoding="utf-8-sig") as file:
             for line in csv.DictReader(file):
                 numbers = {name: float(value) for name, _, value in (text.partition("=") for text in line["numbers"].split())}
                 if line["case"] in rows and rows[line["case"]].build == line["build"]:

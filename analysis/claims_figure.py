@@ -2,13 +2,8 @@
 
 import textwrap
 
-import matplotlib
-
-matplotlib.use("Agg")
-from matplotlib import pyplot
-
 from analysis import claims
-from analysis.figure_style import QUIET, STYLE, log_ticks
+from analysis.figure_style import QUIET, STYLE, log_ticks, plt
 
 COLOURS = {claims.HOLDS: "#00764f", claims.FAILS: "#b3261e", claims.UNDECIDED: "#8a6100"}
 ROW = 0.36  # inches
@@ -23,16 +18,16 @@ def draw(found, rows, path):
                 panels.setdefault(finding.unit, []).append((finding, effect))
     if not panels:
         return
-    with pyplot.rc_context(STYLE):
+    with plt.rc_context(STYLE):
         heights = [len(panel) + 1.6 for panel in panels.values()]
-        figure = pyplot.figure(figsize=(4.4, ROW * sum(heights)))
+        figure = plt.figure(figsize=(4.4, ROW * sum(heights)))
         for place, (unit, panel) in enumerate(panels.items()):
             top = 1 - sum(heights[:place]) / sum(heights)
             axis = figure.add_axes([0, top - len(panel) / sum(heights), 1, len(panel) / sum(heights)],
                                    xlabel=f"{unit} (shaded: what is claimed)")
             _draw_panel(axis, panel)
         figure.savefig(path, bbox_inches="tight", metadata={"Date": None})
-        pyplot.close(figure)
+        plt.close(figure)
 
 
 def _draw_panel(axis, panel):

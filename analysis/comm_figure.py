@@ -11,11 +11,8 @@ import re
 import sys
 from pathlib import Path
 
-import matplotlib.pyplot as plt
-from matplotlib.ticker import FuncFormatter, LogLocator, NullLocator
-
 from analysis import cells, comm_results
-from analysis.figure_style import QUIET, STYLE, log_ticks, looks_of, name_lines, panels
+from analysis.figure_style import QUIET, STYLE, log_ticks, looks_of, name_lines, panels, plt, ticker
 from analysis.results_file import UnreadableResult
 
 APART = ("operation", "workers", "ranks", "memory")  # each combination has a figure of its own
@@ -86,11 +83,11 @@ def _figure(rows, looks):
             ends.append((x[-1], y[-1], "limit", {"color": QUIET, "marker": "_"}))
         above.set(title=topology, xscale="log", yscale="log")
         for axis in (above, below):
-            axis.xaxis.set_major_locator(LogLocator(base=1000))
-            axis.xaxis.set_minor_locator(NullLocator())
-            axis.xaxis.set_major_formatter(FuncFormatter(lambda size, _: cells.bytes_text(size)))
+            axis.xaxis.set_major_locator(ticker.LogLocator(base=1000))
+            axis.xaxis.set_minor_locator(ticker.NullLocator())
+            axis.xaxis.set_major_formatter(ticker.FuncFormatter(lambda size, _: cells.bytes_text(size)))
     log_ticks(axes[0].yaxis)
-    axes[0].yaxis.set_minor_locator(NullLocator())
+    axes[0].yaxis.set_minor_locator(ticker.NullLocator())
     axes[columns].set_ylim(0, None)
     name_lines(axes[-1], ends)
     axes[0].set_ylabel("a round's time (us)")

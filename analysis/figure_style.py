@@ -1,10 +1,16 @@
 """How figures look: no two lines alike, one fixed colour per algorithm, names beside the lines instead of a legend."""
 
-import matplotlib
+import logging
+import os
 
-matplotlib.use("Agg")  # no display on a cluster node
+# Figures depend on no setting of the user. Matplotlib reads its settings on import, so other modules take `plt` and `ticker` from here.
+os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
+logging.getLogger("matplotlib").setLevel(logging.ERROR)  # it warns of an unwritable HOME, and works all the same
+
 import matplotlib.pyplot as plt
-from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
+from matplotlib import ticker
+
+plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
 INK, QUIET = "#24292f", "#8c959f"  # the report replaces both by its own text colours, light or dark
 
@@ -67,9 +73,9 @@ def panels(count, x_label="", columns=None, width=2, height=2.4, gap=0.3, **shar
 def log_ticks(axis):
     """Ticks of a logarithmic axis as plain numbers: 1, 2, 5, 10 where they span less than two decades, powers of ten where more."""
     low, high = axis.get_view_interval()
-    axis.set_major_locator(LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
-    axis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-    axis.set_minor_formatter(NullFormatter())
+    axis.set_major_locator(ticker.LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
+    axis.set_major_formatter(ticker.FuncFormatter(lambda value, _: f"{value:g}"))
+    axis.set_minor_formatter(ticker.NullFormatter())
 
 
 NAME_SIZE, NAME_HEIGHT = 9, 1.25 * 9 / 72  # points; inches from one name to the next

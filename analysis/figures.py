@@ -5,12 +5,10 @@ import functools
 from dataclasses import dataclass
 from pathlib import Path
 
-import matplotlib.pyplot as plt
 import numpy as np
-from matplotlib.ticker import FixedLocator, MaxNLocator, NullLocator, ScalarFormatter
 
 from analysis import cells, over_the_run, speed_up_figure
-from analysis.figure_style import NAME_HEIGHT, STYLE, log_ticks, name_lines, panels
+from analysis.figure_style import NAME_HEIGHT, STYLE, log_ticks, name_lines, panels, plt, ticker
 from analysis.series import lines_by_place, series_labels, series_looks
 
 
@@ -76,7 +74,7 @@ def _curves(grid, across, up, x_label, y_label, band=None, log_x=False, log_y=Fa
         if log:
             log_ticks(getattr(axes[0], f"{name}axis"))
     if not log_x:
-        axes[0].xaxis.set_major_locator(MaxNLocator(4, integer=across is _epoch))
+        axes[0].xaxis.set_major_locator(ticker.MaxNLocator(4, integer=across is _epoch))
     ends = {}
     for number, (axis, lines) in enumerate(zip(axes, drawn.values())):
         ends = {label: (None, *end[1:]) for label, end in ends.items()}
@@ -197,8 +195,8 @@ def class_histograms(grid):
         image = axis.imshow(shown[skew], cmap="Blues", vmin=0, vmax=most, aspect="auto", interpolation="nearest")
         axis.set_title(skew)
         axis.grid(visible=False)
-        axis.xaxis.set_major_locator(MaxNLocator(5, integer=True))
-        axis.yaxis.set_major_locator(MaxNLocator(6, integer=True))
+        axis.xaxis.set_major_locator(ticker.MaxNLocator(5, integer=True))
+        axis.yaxis.set_major_locator(ticker.MaxNLocator(6, integer=True))
         if number % columns == 0:
             axis.set_ylabel("worker")
     figure.colorbar(image, ax=axes, label="training samples", pad=0.02, fraction=0.1 / columns).outline.set_visible(False)
@@ -226,10 +224,10 @@ def scaling(grid):
             right.plot(counts, accuracy, **look)  # on the right, where the names stand: here the lines part
         for axis, label in ((left, f"{cells.CLOCKS[grid.clock]} (s)"), (right, f"accuracy, {cells.METRICS[grid.metric]} (%)")):
             axis.set(title=skew, ylabel=label, xscale="log", ylim=(0, None))
-            axis.xaxis.set_major_locator(FixedLocator(counts))
-            axis.xaxis.set_minor_locator(NullLocator())
-            axis.xaxis.set_major_formatter(ScalarFormatter())
-            axis.yaxis.set_major_locator(MaxNLocator(5))
+            axis.xaxis.set_major_locator(ticker.FixedLocator(counts))
+            axis.xaxis.set_minor_locator(ticker.NullLocator())
+            axis.xaxis.set_major_formatter(ticker.ScalarFormatter())
+            axis.yaxis.set_major_locator(ticker.MaxNLocator(5))
     for right, lines in zip(axes[1::2], series.values()):
         name_lines(right, [(max(points), points[max(points)][1], label, look) for label, (look, points) in lines.items()])
     return figure, "Scaling", (

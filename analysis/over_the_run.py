@@ -3,9 +3,8 @@
 import textwrap
 
 import numpy as np
-from matplotlib.ticker import MaxNLocator
 
-from analysis.figure_style import panels
+from analysis.figure_style import panels, ticker
 from analysis.results_file import CLOCK
 
 
@@ -33,7 +32,7 @@ def over_the_run(grid, case, label, look):
             axis.plot(x, values, color=look["color"], linewidth=0.7, alpha=0.55)
         axis.plot(x, values.mean(axis=1), **{**look, "markersize": 3})
         axis.set_title(textwrap.fill(sentence, 36), fontsize=9, fontweight="normal")
-        axis.xaxis.set_major_locator(MaxNLocator(4))
+        axis.xaxis.set_major_locator(ticker.MaxNLocator(4))
         if not (values < 0).any():
             axis.set_ylim(bottom=0)
     return figure, f"{label} at {case.options.get('skew', '')}, seed {case.options.get('seed', '')}", (

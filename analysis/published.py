@@ -29,7 +29,7 @@ class BadTable(grid.SweepError):
 
 def read_csv(path):
     """Rows as {field: text}; values stay text, because some are `diverged`, a formula or a sentence."""
-    with open(path, newline="", encoding="utf-8") as file:
+    with open(path, newline="", encoding="utf-8-sig") as file:
         reader = DictReader(file)
         if tuple(reader.fieldnames or ()) != tuple(FIELDS):
             raise BadTable(f"{path} does not have the header of a published table")

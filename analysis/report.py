@@ -43,7 +43,8 @@ def report(sweep, target=None, last=1, metric="mean", clock=None):
     print(textwrap.fill(said, layout.WIDTH), end="\n\n")
     drawn = figures.draw_figures(grid, sweep.folder / "figures")
     page = sweep.folder / "report.html"
-    page.write_text(report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), said, drawn), encoding="utf-8")
+    text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), said, drawn)
+    page.write_text(text, encoding="utf-8", errors="surrogateescape")
     write_csv(sweep.cases, sweep.folder / "evaluations.csv")
     print(f"figures: {sweep.folder / 'figures'} ({len(drawn)} as SVG, PDF and PNG)")
     print(f"numbers: {sweep.folder / 'evaluations.csv'}")
@@ -56,7 +57,7 @@ def write_csv(cases, path):
     `virtual_seconds` the slowest worker's."""
     options = sorted({key for case in cases for key in case.options} - cells.NOT_PART_OF_A_CASE)
     recorded = sorted({name for case in cases if case.run for name in case.run.recorded} - {results_file.CLOCK})
-    with open(path, "w", newline="", encoding="utf-8") as file:
+    with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
         writer = csv.writer(file)
         writer.writerow(["case", "state", *options, *results_file.COLUMNS, "accuracy_worst", "seconds_training", results_file.CLOCK,
                          *recorded])

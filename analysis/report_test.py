@@ -11,11 +11,11 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-import matplotlib.pyplot as plt
 import numpy as np
 
 from analysis import cells, figure_style, figures, report, summary, sweep_cases
 from analysis.example_results import ExampleRuns, write_example
+from analysis.figure_style import plt
 
 NAN = float("nan")
 SWEEP = [{"algorithm": algorithm, "skew": skew} for algorithm in ("d_psgd", "relaysgd") for skew in ("iid", "label:100")]

@@ -1,8 +1,6 @@
 """The figure of speed-up and efficiency against ranks."""
 
-from matplotlib.ticker import FixedLocator, NullLocator, ScalarFormatter
-
-from analysis.figure_style import NAME_HEIGHT, QUIET, looks_of, name_lines, panels
+from analysis.figure_style import NAME_HEIGHT, QUIET, looks_of, name_lines, panels, ticker
 from analysis.speed_up import KINDS, series_of
 
 
@@ -34,9 +32,9 @@ def figure(grid):
         right.set_xscale("log")
         left.set_xscale("log")
         for axis, ticks in ((left.xaxis, counts), (right.xaxis, counts), (left.yaxis, [count / counts[0] for count in counts])):
-            axis.set_major_locator(FixedLocator(ticks))
-            axis.set_minor_locator(NullLocator())
-            axis.set_major_formatter(ScalarFormatter())
+            axis.set_major_locator(ticker.FixedLocator(ticks))
+            axis.set_minor_locator(ticker.NullLocator())
+            axis.set_major_formatter(ticker.ScalarFormatter())
         name_lines(right, ends)
     loose = any(point.oversubscribed for lines in kinds.values() for series in lines for point in series.points)
     return drawn, "Speed-up by ranks", (

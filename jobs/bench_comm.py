@@ -5,7 +5,9 @@ import signal
 import sys
 from pathlib import Path
 
-import launch
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from jobs import launch
 
 
 def main(arguments):

@@ -14,7 +14,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import launch
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from jobs import launch
 
 JOBS = Path(__file__).resolve().parent
 NETWORKS = ["resnet20/group", "lenet/group", "vgg11/none", "resnet18/group"]  # model/norm

@@ -13,8 +13,10 @@ import tempfile
 import time
 from pathlib import Path
 
-import launch
-from launch import run
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from jobs import launch
+from jobs.launch import run
 
 RANKS = 2
 MEMORY = [(16, 1), (1024, 4)]  # workers, GB allowed

@@ -19,11 +19,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
 
-import launch
-import sweep
-import tune
 from analysis import claims, claims_figure, sweep_cases
-from jobs import grid
+from jobs import grid, launch, sweep, tune
 
 USUAL = 11  # seconds of a core that a run takes, where the table of runs is empty
 SEARCH = 4  # a learning rate costs as much as so many runs of its case

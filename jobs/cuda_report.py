@@ -16,11 +16,10 @@ import sys
 from dataclasses import fields, is_dataclass
 from pathlib import Path
 
-import cuda_resources
-import cuda_tools
-import gpu_model
-
 ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT))
+
+from jobs import cuda_resources, cuda_tools, gpu_model
 
 
 def launches_of(counts):

@@ -13,13 +13,7 @@ from collections import Counter
 from pathlib import Path
 from unittest import mock
 
-import cuda_build
-import cuda_report
-import cuda_resources
-import cuda_tools
-import gpu_model
-import ptx_text
-import sass
+from jobs import cuda_build, cuda_report, cuda_resources, cuda_tools, gpu_model, ptx_text, sass
 
 ROOT = Path(__file__).resolve().parent.parent
 

@@ -18,9 +18,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-import cuda_tools
-import ptx_text
-import sass
+from jobs import cuda_tools, ptx_text, sass
 
 try:
     import tomllib
@@ -107,7 +105,7 @@ def load_expectations(root):
     """{pattern: table}, and what is wrong with the file."""
     path = root / "kernels/resources.toml"
     try:
-        expected = tomllib.loads(path.read_text())
+        expected = tomllib.loads(path.read_text(encoding="utf-8"))
     except tomllib.TOMLDecodeError as error:
         return {}, [f"{path}: {error}"]
     return expected, [f"{path}: {pattern} has {key} = {value!r}, which means nothing" for pattern, table in expected.items()

@@ -19,7 +19,7 @@ WARP = 32
 
 
 def load_gpus(path=Path(__file__).with_name("gpus.toml")):
-    return tomllib.loads(path.read_text())
+    return tomllib.loads(path.read_text(encoding="utf-8"))
 
 
 def round_up(value, unit):

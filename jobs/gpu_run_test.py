@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-import gpu_run
+from jobs import gpu_run
 
 JOBS = Path(__file__).resolve().parent
 

@@ -35,6 +35,7 @@ import concurrent.futures
 import difflib
 import functools
 import itertools
+import os
 import re
 import subprocess
 from dataclasses import dataclass, field
@@ -113,6 +114,7 @@ class Case:
         """What each rank is started with, whoever launches it: its variables first, since launchers differ in which they take along."""
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         options = arguments({**self.options, "variant": variant(self.config) or False})
+        options = [os.fsdecode(word.encode(errors="surrogateescape")) for word in options]  # the same bytes in every locale
         return [*(["env", *variables] if variables else []), relative(self.train), *options, "--out", relative(folder / f"{self.stem}.h5")]
 
 
@@ -138,7 +140,7 @@ def arguments(options):
 
 def _ask(train, *line, told=""):
     try:
-        done = subprocess.run([str(train), *line], input=told, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60)
+        done = subprocess.run([str(train), *line], input=told, capture_output=True, encoding="utf-8", errors="surrogateescape", timeout=60)
     except OSError as error:
         raise SweepError(f"{train} cannot be started ({error.strerror}); make build") from None
     except subprocess.TimeoutExpired:
@@ -192,7 +194,7 @@ def _check_options(table, where, known, lists):
 
 def read_toml(path):
     try:
-        return tomllib.loads(Path(path).read_bytes().decode())
+        return tomllib.loads(Path(path).read_bytes().decode("utf-8-sig"))
     except OSError as error:
         raise SweepError(f"{path} cannot be read: {error.strerror}") from None
     except ValueError as error:  # not UTF-8, or not TOML
@@ -257,7 +259,7 @@ class SweepFile:
     def __init__(self, path, train, overrides=()):
         self.path, self.train, self.table = path, train, load(path)
         known = option_names(train)
-        self.above = dict(text.split("=", 1) for text in overrides)
+        self.above = dict(os.fsencode(text).decode(errors="surrogateescape").split("=", 1) for text in overrides)
         _check_options(self.above, "--set", known, lists=False)
         self.defaults = self.table.get("defaults", {})
         _check_options(self.defaults, f"{path} [defaults]", known | set(LAUNCH), lists=False)
@@ -287,12 +289,7 @@ class SweepFile:
 
     def tuned(self):
         """{what a rate belongs to: the rate} as jobs/tune.py has left it so far."""
-        try:
-            return tomllib.loads(self.tuned_path.read_text(encoding="utf-8"))
-        except FileNotFoundError:
-            return {}
-        except ValueError as error:
-            raise SweepError(f"{self.tuned_path} is not valid TOML: {error}") from None
+        return read_toml(self.tuned_path) if self.tuned_path.exists() else {}
 
     def owner(self, choice):
         """What a tuned rate belongs to, None for a case with a rate of its own: all that the case states in its [[grid]], but for what it

@@ -150,7 +150,7 @@ def lint(root, paths):
     for path in sorted(paths):
         breaches += [f"{path}:1: {sentence}" for sentence in check_path(path)]
         try:
-            lines = (root / path).read_text().splitlines()
+            lines = (root / path).read_text(encoding="utf-8").splitlines()
         except UnicodeDecodeError:
             continue  # pictures and the like
         breaches += [f"{path}:{number}: {sentence}" for number, sentence in check_text(path, lines)]

@@ -2,7 +2,7 @@
 
 import re
 
-import sass
+from jobs import sass
 
 _ENTRY = re.compile(r"^\s*(?:\.visible\s+)?\.entry\s+([\w$]+)\s*\(")
 _LABEL = re.compile(r"^\s*(\$[\w$]+):")

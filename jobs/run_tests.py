@@ -25,9 +25,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-import launch
-
 ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT))
+
+from jobs import launch
 
 _OUTCOME = re.compile(r"\[(       OK |  FAILED  |  SKIPPED )\] (\S+?)(?:, where .*)? \(\d+ ms\)$")
 _RAN = re.compile(r"^\[==========\] (\d+) tests? (?:from \d+ test suites? )?ran\.")
@@ -101,7 +102,7 @@ def count(output, exit_code):
 
 def ranks_line(source, full):
     """Rank counts that a *_mpi_test.cc asks for; empty where it has no such line."""
-    text = source.read_text()
+    text = source.read_text(encoding="utf-8")
     for label in (["full ranks"] if full else []) + ["ranks"]:
         if found := re.search(rf"^// {label}: *(\d[\d ]*)$", text, re.MULTILINE):
             return [int(number) for number in found[1].split()]
@@ -110,7 +111,7 @@ def ranks_line(source, full):
 
 def environment_line(source, full):
     """What a test wants to find in its environment: "// environment: NAME=VALUE NAME=VALUE", "// full environment:" with --full."""
-    values, text = {}, source.read_text()
+    values, text = {}, source.read_text(encoding="utf-8")
     for label in ["environment"] + (["full environment"] if full else []):
         if found := re.search(rf"^// {label}: *(\w+=\S+(?: +\w+=\S+)*)$", text, re.MULTILINE):
             values |= dict(pair.split("=", 1) for pair in found[1].split())
@@ -178,7 +179,7 @@ def find_runs(root, build, full, cuda):
 
 def test_names(source):
     """Suite.Name of every test of a C++ or Python file."""
-    suite, text = "", source.read_text()
+    suite, text = "", source.read_text(encoding="utf-8")
     for found in re.finditer(r"^(?:[A-Z_]*TEST[A-Z_]*\(\s*(\w+),\s*(\w+)\)|class (\w+)|    def (test_\w+))", text, re.MULTILINE):
         suite = found[1] or found[3] or suite
         if test := found[2] or found[4]:
@@ -198,7 +199,7 @@ def targets(run, build, cuda):
     """What make must build for a run: its program, or the programs that a Python test names in quotes."""
     if run.program:
         return [run.program.relative_to(build)]
-    text = run.source.read_text() if run.source else ""
+    text = run.source.read_text(encoding="utf-8") if run.source else ""
     return [name for name in re.findall(r'"((?:cuda_on_cpu/)?bin/\w+)"', text) if cuda != "none" or not name.startswith("cuda")]
 
 

@@ -11,7 +11,7 @@ import time
 import unittest
 from pathlib import Path
 
-import run_tests
+from jobs import run_tests
 
 JOBS = Path(__file__).resolve().parent
 

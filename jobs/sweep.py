@@ -29,9 +29,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
 
-import launch
 from analysis import cells, layout, sweep_cases, table
-from jobs import grid, states
+from jobs import grid, launch, states
 from jobs.grid import relative
 
 
@@ -63,7 +62,7 @@ class Display:
 
     def _write(self, text):
         try:
-            os.write(self.stream.fileno(), text.encode())
+            os.write(self.stream.fileno(), text.encode(self.stream.encoding, "to_ascii"))
         except OSError:  # a full disk behind a log, a reader that has left: the results count
             pass
 
@@ -112,7 +111,7 @@ class Running:
 
     def _note(self, text):
         try:
-            self.log.write(f"{text}\n".encode())
+            self.log.write(f"{text}\n".encode(errors="surrogateescape"))
         except OSError:
             pass
 

@@ -22,10 +22,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
 
-import launch
-import sweep
 from analysis import cells, sweep_cases
-from jobs import file_names, grid
+from jobs import file_names, grid, launch, sweep
 
 FARTHEST = 30  # places that a search may go; what has found nothing by then learns at no rate
 
