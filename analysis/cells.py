@@ -104,6 +104,11 @@ class Cell:
         marked = cost == "measured" and any(case.run.oversubscribed for case in tried)
         return text + ("*" if marked else "") + share
 
+    def payload_text(self):
+        """Bytes that a worker sent in the whole run, as the mean over workers and finished cases."""
+        sent = [case.run.payload_per_worker()[-1] for case in self.cases if case.finished and case.state != "DIVERGED"]
+        return bytes_text(np.mean(sent)) if sent else "-"
+
     def worst_state(self):
         return worst_state(self.cases)
 
@@ -130,6 +135,12 @@ def cost_to_target(case, target, cost):
 
 def worst_state(cases):
     return min((case.state for case in cases), key=lambda state: STATES.index(state) if state in STATES else -1)
+
+
+def sampling_notes(counts):
+    """Returns a note if some workers were not evaluated. `counts` holds (evaluated workers, workers) of each run."""
+    parts = [f"{evaluated} of {workers}" for evaluated, workers in sorted(set(counts)) if evaluated < workers]
+    return [f"only a sample of the workers was evaluated: {', '.join(parts)}"] if parts else []
 
 
 def tally(cases):

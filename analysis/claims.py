@@ -242,6 +242,9 @@ class Claim:
         lines = _wrap(f"{verdict:<10} ", f"{self.name}: {self.sentence} ({self.source})")
         for finding, effect in zip(self.findings, effects):
             lines += _wrap(f"  {effect.verdict:<10} ", finding.sentence) + _wrap(" " * 13, finding.text(effect))
+        configs = [case.config for case in self.cases.values() if "eval-workers" in case.config]
+        for note in cells.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs):
+            lines += _wrap("  - ", note)
         return lines
 
 

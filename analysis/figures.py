@@ -145,7 +145,7 @@ def accuracy_against_skew(grid):
         return None
     skews = [skew for skew, _ in places]
     present = [row for row in grid.rows if any(line.row == row for lines in places.values() for line in lines)]
-    width = max(1, 0.2 + 0.07 * len(present), 0.07 * max(map(len, skews)))  # inches
+    width = max(1, 3 / len(skews), 0.2 + 0.07 * len(present), 0.07 * max(map(len, skews)))  # inches
     figure, (axis,), _ = panels(1, width=len(skews) * width, height=max(2.5, 1.3 * len(present) * NAME_HEIGHT))
     ends = []
     for place, row in enumerate(present):
@@ -173,7 +173,7 @@ def accuracy_against_skew(grid):
     axis.set_xlim(-0.45, len(skews) - 0.55)
     axis.set_ylim(bottom=0)
     axis.grid(axis="x", visible=False)
-    axis.set_ylabel("test accuracy (%)")
+    axis.set(xlabel="split, and its label skew (0 to 1)", ylabel="test accuracy (%)")
     name_lines(axis, ends)
     return figure, "Accuracy against skew", (
         f"Last evaluation: dot = {cells.METRICS[grid.metric]}, bar = lowest to highest worker. Under each skew its measure: how far a "

@@ -26,6 +26,11 @@ def as_text(block, width=WIDTH):
     return "\n".join([*lines, *notes_text(block.notes, width)])
 
 
+def wrap(text):
+    """Breaks a text into lines of WIDTH columns, never within a word or path."""
+    return textwrap.fill(text, WIDTH, break_long_words=False, break_on_hyphens=False)
+
+
 def notes_text(notes, width=WIDTH):
     return [line for note in notes for line in textwrap.wrap(note, width, initial_indent="- ", subsequent_indent="  ",
                                                            break_long_words=False, break_on_hyphens=False)]

@@ -69,7 +69,6 @@ class Table:
     replaced: set  # options that its small twin has of its own
     notes: list = field(default_factory=list)
     axis: str = "skew"  # what the columns differ in
-    context: bool = False  # whether the report of any sweep shows the cells that it has runs for
 
 
 def table_names():
@@ -99,13 +98,13 @@ def load_table(name):
 def _read_table(name, path):
     content = grid.read_toml(path)
     if "like" in content:
-        content = {**grid.read_toml(TABLES / f"{content['like']}.toml"), "notes": [], "context": False, **content}
+        content = {**grid.read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
     entries = read_csv(PUBLISHED / content["csv"])
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     twin = SWEEPS / f"{name}-small.toml"
     replaced = set(grid.read_toml(twin)["defaults"]) if twin.is_file() else set()
     table = Table(name, content["title"], content.get("last", 1), content["seeds"], [], {**setup, **assumed, **closest(shared)}, assumed,
-                  against, replaced, content.get("notes", []), content.get("axis", "skew"), content.get("context", False))
+                  against, replaced, content.get("notes", []), content.get("axis", "skew"))
     for row in content["row"]:
         for column in content["column"]:
             if column["label"] not in row.get("columns", [column["label"]]):

@@ -10,7 +10,6 @@ import argparse
 import csv
 import signal
 import sys
-import textwrap
 
 from analysis import cells, figures, layout, report_html, results_file, summary, table
 from jobs import grid
@@ -37,18 +36,25 @@ def main(arguments=None):
 def report(sweep, target=None, last=1, metric="mean", clock=None):
     """Prints the table, then draws and writes into the sweep's folder."""
     grid = cells.Grid(sweep.cases, metric, clock)
-    print(table.heading_text(sweep), end="\n\n")
-    print("\n\n".join(layout.as_text(block) for block in table.sweep_blocks(sweep, grid, target, last)), end="\n\n")
     said = summary.summary(grid)
-    print(textwrap.fill(said, layout.WIDTH), end="\n\n")
+    if sweep.brief and sweep.cases and not grid.without_classes():
+        heading, _ = table.heading(sweep, ("dataset", "model", "workers", "epochs", "batch", "lr"))
+        parts = [f"\n{layout.wrap(heading)}\n{layout.wrap(sweep.brief)}", layout.as_text(table.brief_block(sweep, grid, last)),
+                 layout.wrap(summary.summary(grid, brief=True))]
+    else:
+        parts = [table.heading_text(sweep), *map(layout.as_text, table.sweep_blocks(sweep, grid, target, last)), layout.wrap(said)]
+    print("\n\n".join(parts), end="\n\n", flush=True)
     drawn = figures.draw_figures(grid, sweep.folder / "figures")
     page = sweep.folder / "report.html"
     text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), said, drawn)
     page.write_text(text, encoding="utf-8", errors="surrogateescape")
     write_csv(sweep.cases, sweep.folder / "evaluations.csv")
-    print(f"figures: {sweep.folder / 'figures'} ({len(drawn)} as SVG, PDF and PNG)")
+    if drawn:
+        print(f"figure:  {drawn[0].svg.with_suffix('.png')} (also .svg, .pdf)")
     print(f"numbers: {sweep.folder / 'evaluations.csv'}")
     print(f"report:  {page}")
+    if sweep.next:
+        print(f"next:    {sweep.next}")
 
 
 def write_csv(cases, path):

@@ -13,7 +13,7 @@ from unittest import mock
 
 import numpy as np
 
-from analysis import cells, figure_style, figures, report, summary, sweep_cases
+from analysis import cells, figure_style, figures, layout, report, summary, sweep_cases, table
 from analysis.example_results import ExampleRuns, write_example
 from analysis.figure_style import plt
 
@@ -75,6 +75,30 @@ class ReportTest(ExampleRuns):
                          {f"{name}.{ending}" for ending in ("svg", "pdf", "png") for name in
                           ("accuracy_against_skew", "accuracy_against_epochs", "accuracy_against_payload", "accuracy_against_seconds",
                            "consensus_against_epochs", "class_histograms")})
+
+    def test_a_brief_report_is_one_table_a_sentence_and_the_next_command(self):
+        for options, accuracy in zip(SWEEP, ([0.8, 0.8], [0.2, 0.4], [0.8, 0.8], [0.78, 0.8])):
+            self.write([[0.1, 0.1], accuracy], options, payload_per_step=1_000_000)
+        sweep, printed = self.sweep(*SWEEP), io.StringIO()
+        sweep.brief, sweep.next = "A caption.", "make claims"
+        with contextlib.redirect_stdout(printed), mock.patch.dict(figures.FIGURES, {"skew": figures.accuracy_against_skew}, clear=True):
+            report.report(sweep)
+        _, _, rows, sentence, end = printed.getvalue().split("\n\n")
+        self.assertEqual([" ".join(row.split()) for row in rows.splitlines()[:3]],
+                         ["algorithm iid label:100 worst sent", "relaysgd 80.0 79.0 78.0 10 MB", "d_psgd 80.0 30.0 20.0 10 MB"])
+        self.assertEqual(" ".join(sentence.split()),
+                         "From iid to label:100, relaysgd loses at most 1.0 points, while d_psgd loses 50 points.")
+        self.assertRegex(end, r"^figure: .*skew.png.*\n.*\nreport: .*\nnext: +make claims\n$")
+        self.assertLessEqual(max(map(len, printed.getvalue().replace(end, "").splitlines())), 80)
+
+    def test_tables_name_unevaluated_workers_and_unequal_samples(self):
+        self.write([[0.1, 0.1], [0.9, 0.9]], {"workers": "16"})
+        self.write([[0.1, 0.1], [0.9, 0.9]])
+        sweep = self.sweep()
+        grid = cells.Grid(sweep.cases)
+        for block in (table.running_block(sweep.cases), table.brief_block(sweep, grid), *table.sweep_blocks(sweep, grid)):
+            self.assertIn("evaluated: 2 of 16", layout.as_text(block))
+        self.assertIn("samples, from 640 to 5,120", layout.as_text(table.brief_block(sweep, grid)))
 
     def test_what_a_run_recorded_is_drawn_for_the_first_seed_of_a_cell(self):
         values = [[0, 0], [1, 2]]

@@ -98,7 +98,8 @@ class Comparison:
                  *(text for name in self.columns or ["ours"] for text in self._texts(cell, own.get(name, [])))]
                 for cell, own in self.beside if own or not only_run]
         header = ["", self.table.axis, "published", *(text for name in self.columns or ["ours"] for text in (name, "verdict"))]
-        notes = []
+        shown = [case for _, own in self.beside for group in own.values() for case in group]
+        notes = cells.sampling_notes(case.run.worker_counts for case in shown if case.run)
         if self.differ:
             notes.append(f"{NOT_COMPARABLE}: another set-up; published / ours: " + "; ".join(map(self._difference_text, self.differ)))
         if self.outdated:

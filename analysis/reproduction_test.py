@@ -104,10 +104,10 @@ class CompareTest(unittest.TestCase):
 
     def test_a_sweep_shows_the_published_cells_that_belong_to_it(self):
         self.write({"dataset": "fashion_mnist"}, 0.80)
-        blocks = table.context_blocks(sweep_cases.load_folder(self.runs / "first"))
-        self.assertEqual([(block.title.split(",")[0], len(block.rows)) for block in blocks],
-                         [("Quagmire", 1), ("RelaySum Table 2: CIFAR-10", 1)])
-        self.assertEqual(blocks[0].rows[0][-1], "NOT COMPARABLE")
+        sweep = sweep_cases.load_folder(self.runs / "first")
+        self.assertIsNone(table.paper_block(sweep))
+        sweep.table = "quagmire-norms"
+        self.assertEqual([row[-1] for row in table.paper_block(sweep).rows], ["NOT COMPARABLE"])
 
     def test_a_ratio_is_of_runs_that_differ_in_the_algorithm_alone(self):
         options = {**SETUP, "model": "alexnet", "norm": "none", "skew": "label:60", "augment": "mirror", "lr": "0.001"}

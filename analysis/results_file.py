@@ -74,6 +74,11 @@ class Run:
         return len(self.rows["epoch"])
 
     @property
+    def worker_counts(self):
+        """(evaluated workers, all workers)"""
+        return len(self.evaluated_workers), int(self.config["workers"])
+
+    @property
     def oversubscribed(self):
         return self.environment.get("oversubscribed") == "yes"
 

@@ -38,11 +38,17 @@ def series_labels(grid):
     labels = {}
     for row in grid.rows:
         alike = [other for other in grid.rows if other[0] == row[0]]
-        parts = [row[column] if option in cells.ROW_OPTIONS else f"{option} {row[column]}"
+        parts = [_option_text(option, row[column])
                  for column, option in enumerate(grid.row_options)
                  if column > 0 and option != "workers" and row[column] and len({other[column] for other in alike}) > 1]
         labels[row] = row[0] + (f" ({', '.join(parts)})" if parts else "")
     return labels
+
+
+def _option_text(option, value):
+    if option == "norm":
+        return "no norm" if value == "none" else f"{value} norm"
+    return value if option in cells.ROW_OPTIONS else f"{option} {value}"
 
 
 def series_looks(grid):

@@ -8,8 +8,10 @@ from analysis.series import series_labels
 SURVIVES = 10.0  # points of accuracy; a threshold for words only, the numbers stand beside
 
 
-def summary(grid):
-    """Which series keep their accuracy from the most even to the most uneven class mix, with every number it rests on."""
+def summary(grid, brief=False):
+    """Which series keep their accuracy from the most even to the most uneven class mix, with every number it rests on.
+
+    `brief` gives one sentence, to stand below a table that has the numbers."""
     if len(grid.skews) < 2:
         return "All have one class mix: this says nothing about skew."
     even, uneven = grid.skews[0], grid.skews[-1]
@@ -29,8 +31,10 @@ def summary(grid):
     sentences = []
     if any(case.outdated for case in grid.cases):
         sentences.append("Some of these numbers are of a driver that was built from other sources (‡).")
-    if drops:
-        drops.sort()
+    drops.sort()
+    if drops and brief:
+        sentences.append(f"From {even} to {uneven}, {_clauses(drops)}.")
+    elif drops:
         kept = [drop for drop in drops if drop[0] <= SURVIVES]
         lost = [drop for drop in drops if drop[0] > SURVIVES]
         change = f"From {even} to {uneven} ({METRICS[grid.metric]}, last evaluation)"
@@ -46,6 +50,21 @@ def summary(grid):
     if unknown:
         sentences.append(f"No statement about {', '.join(unknown)}: no finished run with a number at both ends.")
     return " ".join(sentences)
+
+
+def _clauses(drops):
+    """a and b lose at most 1.2 points, while c loses 30 points and d loses 45 points"""
+    kept = [label for points, label, *_ in drops if points <= SURVIVES]
+    lost = [f"{label} loses {points:.0f} points" for points, label, *_ in drops[len(kept):]]
+    if not kept:
+        return _join(lost)
+    most = drops[len(kept) - 1][0]
+    clause = f"{_join(kept)} {'lose' if len(kept) > 1 else 'loses'} " + (f"at most {most:.1f} points" if most > 0 else "nothing")
+    return f"{clause}, while {_join(lost)}" if lost else clause
+
+
+def _join(words):
+    return " and ".join(filter(None, [", ".join(words[:-1]), words[-1]]))
 
 
 def _list(drops):

@@ -24,6 +24,8 @@ class Sweep:
     notes: list = field(default_factory=list)
     targets: dict = field(default_factory=dict)  # accuracy in % by skew, where the sweep file says one
     table: str = ""  # the published table that its cases fill
+    brief: str = ""  # with this caption, the report prints one table only
+    next: str = ""  # a command to suggest after the report
 
 
 def load_sweep(path, runs=RUNS, train=TRAIN):
@@ -34,11 +36,12 @@ def load_sweep(path, runs=RUNS, train=TRAIN):
     content = grid.load(path)
     folder = Path(runs) / content["name"]
     if Path(train).exists():
-        sweep = collect(folder.name, folder, grid.read(path, train).cases, train)
+        sweep = collect(folder.name, folder, grid.read(path, train).cases, train, only_expected=bool(content.get("brief")))
     else:
         sweep = load_folder(folder)
         sweep.notes.append(f"{train} is not built: cases without a result are not shown, and nobody knows whether results are of this tree")
     sweep.targets, sweep.table = content.get("target", {}), content.get("table", "")
+    sweep.brief, sweep.next = content.get("brief", ""), content.get("next", "")
     return sweep
 
 
@@ -64,13 +67,16 @@ def load_runs(paths, folder, train=None):
     return Sweep("comparison", Path(folder), list(found.values()), [note for part in parts for note in part.notes])
 
 
-def collect(name, folder, expected, train=None):
-    """The `expected` grid.Cases as cells.Cases, in their order; results that nobody expected follow, with a note."""
+def collect(name, folder, expected, train=None, only_expected=False):
+    """The `expected` grid.Cases as cells.Cases, in their order; other results get a note, and follow unless `only_expected`."""
     runs, skipped = read_folder(folder)
     sweep = Sweep(name, folder, [], [f"not read: {sentence}" for sentence in skipped])
     found, now = _one_run_a_case(runs, sweep.notes), states.Folder(folder)
     sweep.cases = [_case_of(found.pop(case.name), case.build_hash, now) if case.name in found else _without_run(case, now)
                    for case in expected]
+    if only_expected and found:
+        sweep.notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(found)}")
+        return sweep
     sweep.cases += [_case_of(run, build, now)
                     for run, build in zip(found.values(), _builds_of(train, [run.case for run in found.values()]))]
     if expected and found:

@@ -76,10 +76,10 @@ def published_block(name, runs=sweep_cases.RUNS, train=None):
     return block
 
 
-def heading(sweep):
+def heading(sweep, options=HEADING_OPTIONS):
     """(what the sweep is, how much of it is there), each one line of any length."""
     constant = cells.Grid(sweep.cases).constant_options()
-    parts = [constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}" for key in HEADING_OPTIONS if constant.get(key)]
+    parts = [constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}" for key in options if constant.get(key)]
     tally = cells.tally(sweep.cases) or "no results yet"
     return sweep.name + (": " + ", ".join(parts) if parts else ""), f"{len(sweep.cases)} cases: {tally}"
 
@@ -90,7 +90,7 @@ def heading_text(sweep):
 
 def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
     """The sweep's table, its cells from `grid`: for the terminal a Block for each number, with `wide` those of a skew side by side.
-    Published values follow.
+    The published table that the sweep fills follows.
 
     `target`: accuracy in % to which costs are counted, at every skew; None: what the sweep file says, 80 where it says nothing."""
     if not sweep.cases:
@@ -113,9 +113,28 @@ def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
         blocks += [_block(grid, grid.rows, f"{title} {until}", {name: cost[name]})
                    for name, title in (("payload", "Payload per worker"), ("time", time.capitalize()))]
     if not grid.without_classes():
-        blocks[-1].notes = cost_notes(grid)
-    blocks[0 if wide or grid.without_classes() else len(accuracy) - 1].notes = notes_of(sweep, grid, last)
-    return [*blocks, *filter(None, [speed_up.block(grid)]), *context_blocks(sweep)]
+        blocks[-1].notes += cost_notes(grid)
+    blocks[0 if wide or grid.without_classes() else len(accuracy) - 1].notes += notes_of(sweep, grid, last)
+    return [*blocks, *filter(None, [speed_up.block(grid), paper_block(sweep)])]
+
+
+def brief_block(sweep, grid, last=1):
+    """Returns the sweep as one table: accuracy at each skew, the worst worker at the strongest skew, and bytes sent. Best rows first."""
+    def strongest(row):
+        return grid.cell(row, grid.skews[-1])
+
+    def accuracy(row):
+        values = strongest(row).accuracy(grid.metric, last) if strongest(row) else []
+        return sum(values) / max(1, len(values))
+
+    rows = sorted(grid.rows, key=accuracy, reverse=True)
+    block = _block(grid, rows, f"Accuracy of the {cells.METRICS[grid.metric]} in %",
+                   {grid.metric: lambda cell: cell.accuracy_text(grid.metric, last)})
+    block.header += ["worst", "sent"]
+    for row, texts in zip(rows, block.rows):
+        texts += [_cell_text(strongest(row), text) for text in (lambda cell: cell.accuracy_text("worst", last), cells.Cell.payload_text)]
+    block.notes += [f"worst: the worst worker; sent: mean bytes per worker; both at {grid.skews[-1]}", *notes_of(sweep, grid, last)]
+    return block
 
 
 def running_block(all_cases):
@@ -140,18 +159,17 @@ def _block(grid, rows, title, numbers, verdict=False):
     table = [[*(row[column] for column in labels),
               *(_cell_text(grid.cell(row, skew), text) for skew in grid.skews for text in numbers.values()),
               *([cells.verdict_text(grid.row_cases(row))] if verdict else [])] for row in rows]
-    return layout.Block(title, header + ["verdict"] * verdict, table, len(labels))
+    notes = [] if grid.without_classes() else cells.sampling_notes(case.run.worker_counts for case in grid.cases if case.run)
+    return layout.Block(title, header + ["verdict"] * verdict, table, len(labels), notes)
 
 
 def _cell_text(cell, text):
     return "·" if cell is None else text(cell) + (OUTDATED if cell.outdated else "")
 
 
-def context_blocks(sweep):
-    """The published table that the sweep is to fill, or else those that are context for any, each cut down to the cells that have a run."""
-    tables = map(published.load_table, [sweep.table] if sweep.table else published.table_names())
-    blocks = (reproduction.Comparison(table, sweep.cases).block(only_run=True) for table in tables if sweep.table or table.context)
-    return [block for block in blocks if block is not None]
+def paper_block(sweep):
+    """Returns the cells with a run of the published table that the sweep fills, or None."""
+    return reproduction.Comparison(published.load_table(sweep.table), sweep.cases).block(only_run=True) if sweep.table else None
 
 
 def _target_text(targets):
@@ -171,8 +189,9 @@ def notes_of(sweep, grid, last):
         whole = all(case.run.rows["full"][-last:].all() for case in finished)
         of = "test set" if all(case.options.get("holdout", "0") == "0" for case in finished) else "held-out part of the training set"
         notes.append(f"{which}, on {'the whole' if whole else 'a part of the'} {of} ({', '.join(map(str, sizes))} samples)")
-        if any(len(case.run.evaluated_workers) < int(case.options.get("workers", 0)) for case in finished):
-            notes.append("mean and worst are over a fixed sample of the workers, not over all")
+        seen = [int(case.run.rows["samples"][-1]) for case in finished if case.state != "DIVERGED"]
+        if seen and max(seen) > 1.1 * min(seen):
+            notes.append(f"cases trained on different numbers of samples, from {min(seen):,} to {max(seen):,}")
         seeds = max(len(cell.cases) for cell in grid.cells.values())
         notes.append("one seed" if seeds == 1 else f"mean over {seeds} seeds" if grid.without_classes()
                      else f"± is the sample standard deviation over {seeds} seeds")

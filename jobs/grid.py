@@ -4,6 +4,8 @@
     reason = "what the sweep is to show"
     ranks   = 2                      # where no [[grid]] says it; default: the cores, at most the workers
     timeout = 600                    # seconds a case may take; default: none
+    brief = "a caption"              # print only a line for each case, and in `make report` one table below this text
+    next  = "make claims"            # a command that `make report` suggests at its end
     [defaults]                       # options of the driver for every case
     epochs = 3
     [[grid]]                         # a list is an axis: all combinations
@@ -49,7 +51,7 @@ except ImportError:  # before Python 3.11
 from jobs import file_names
 
 TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defaults": dict, "grid": list, "tune": dict, "target": dict,
-       "mpi": dict, "source": str, "finding": list, "table": str}
+       "mpi": dict, "source": str, "finding": list, "table": str, "brief": str, "next": str}
 
 LAUNCH = ("ranks", "nodes", "mpi")  # what a [[grid]] may state besides options of the driver
 ROOT = Path(__file__).resolve().parent.parent
@@ -125,6 +127,7 @@ class Sweep:
     timeout: float = None
     cases: list = field(default_factory=list)
     merged: int = 0  # combinations that named a case a second time
+    brief: bool = False  # whether the runner leaves the table to the report
 
 
 def arguments(options):
@@ -342,7 +345,7 @@ def read(path, train, overrides=(), guess=False):
         else:
             raise SweepError(f"{path}: no learning rate has been chosen for {next(iter(missing))}; make tune SWEEP={path}")
     rates = [{} if owner is None else {"lr": tuned.get(owner, file.rates[0])} for owner in map(file.owner, file.choices)]
-    sweep = Sweep(file.table["name"], file.table.get("ranks"), file.table.get("timeout"))
+    sweep = Sweep(file.table["name"], file.table.get("ranks"), file.table.get("timeout"), brief=bool(file.table.get("brief")))
     cases = file.cases(zip(file.choices, rates))
     first = {}
     for case in cases:

@@ -22,6 +22,7 @@ import signal
 import socket
 import subprocess
 import sys
+import textwrap
 import threading
 import time
 from pathlib import Path
@@ -217,8 +218,8 @@ class Runner:
         known = {case.name: sweep_cases.find_case(self.folder, case, now) for case in cases}
         due = [case for case in local(cases, self.display) if self.is_due(known[case.name])]
         kinds = {launch.find_launcher(case.train).kind or "mpirun": None for case in due}
-        self.display.keep(f"{self.sweep.name}: {len(cases)} cases, {sum(found.complete for found in known.values())} with a result, "
-                          f"{len(due)} to run{' with ' if kinds else ''}{' and '.join(kinds)}, in {relative(self.folder)}")
+        self.say(f"{self.sweep.name}: {len(cases)} cases, {sum(found.complete for found in known.values())} with a result, "
+                 f"{len(due)} to run{' with ' if kinds else ''}{' and '.join(kinds)}, in {relative(self.folder)}")
         self.show(known.values())
         for place, case in enumerate(due):
             if self.stop:
@@ -227,22 +228,28 @@ class Runner:
             start = time.monotonic()
             found = sweep_cases.find_case(self.folder, case)
             if self.is_due(found):  # else another run of the sweep has it
-                if not self.display.terminal:
-                    self.display.keep(f"{head} started      {case.name}")
+                if not self.display.terminal and not self.sweep.brief:
+                    self.say(f"{head} started  {case.label}")
                 found = self.run_case(case, found, head, len(due) - place)
                 self.done += 1
             known[case.name] = found
             note = relative(found.reason).partition("; log: ")[0]  # the summary says where that is
-            self.display.keep(f"{head} {found.state:<11} {duration(time.monotonic() - start):>11}  {case.label}  {note}".rstrip())
+            accuracy = cells.Cell([found]).accuracy_text("mean")
+            accuracy = f"{accuracy} %" if cells.number(accuracy) is not None else ""
+            self.say(f"{head} {found.state:<8} {duration(time.monotonic() - start):>11} {accuracy:>7}  {case.label}  {note}")
             for other in cases:
                 if known[other.name].state == "RUNNING":
                     known[other.name] = sweep_cases.find_case(self.folder, other)
             self.show(known.values())
         return self.summary(known.values())
 
+    def say(self, text):
+        """Prints a line of progress, wrapped to 80 columns."""
+        self.display.keep(*textwrap.wrap(text, layout.WIDTH, subsequent_indent="  ", break_on_hyphens=False))
+
     def show(self, known):
         """The table as far as it is known."""
-        if any(found.run for found in known):
+        if not self.sweep.brief and any(found.run for found in known):
             self.display.show(layout.as_text(table.running_block(known)).splitlines())
 
     def summary(self, known):
@@ -280,7 +287,7 @@ def local(cases, display):
 def outdated(known):
     """A line about results of another build, if there are any."""
     count = sum(found.outdated for found in known)
-    return [f"OUTDATED: {count} of a driver that was built from other sources; AGAIN=all runs them again"] if count else []
+    return [f"OUTDATED: {count} of a driver built from other sources; AGAIN=all runs them again"] if count else []
 
 
 def main(arguments):

@@ -208,6 +208,12 @@ class SweepTest(FakeDriver):
         self.assertEqual(self.starts(), ["iid", "label", "third"])
         self.assertIn("2 with a result, 1 to run", output)
 
+    def test_a_brief_sweep_prints_rows_of_80_columns_and_no_table(self):
+        self.write(f'brief = "a caption"\n[[grid]]\nskew = ["iid", "{"long" * 30}"]\n')
+        output = self.sweep("run")[1]
+        self.assertRegex(output, r"\[1/2\] PASSED .* 85\.0 %  iid\n\[2/2\] PASSED")
+        self.assertLessEqual(max(map(len, output.splitlines())), 80)
+
     def test_a_failed_case_stays_visible_and_stops_nothing(self):
         self.write('[[grid]]\nskew = ["fail", "crash", "silent", "diverge", "iid"]\n')
         code, output = self.sweep("run")
@@ -375,8 +381,8 @@ class SweepTest(FakeDriver):
         self.assertTrue(any("[2/2]" in line and "epoch 1.00" in line and "left" in line for line in changing), done.stdout)
         self.assertLessEqual(max(map(len, [line for line in changing if "epoch" in line])), 79)
         self.assertEqual(done.returncode, 1)
-        table = r"Accuracy[^\n]*\r\n\r\nalgorithm[^\n]*\r\nd_psgd +85\.0 +%s\r\n"
-        self.assertRegex(done.stdout.decode(), table % "missing" + r"(.|\n)*\x1b\[4A\x1b\[J" + table % "failed")
+        table = r"Accuracy[^\n]*\r\n\r\nalgorithm[^\n]*\r\nd_psgd +85\.0 +%s\r\n- only a sample[^\n]*2 of 16\r\n"
+        self.assertRegex(done.stdout.decode(), table % "missing" + r"(.|\n)*\x1b\[5A\x1b\[J" + table % "failed")
 
 
 if __name__ == "__main__":
