@@ -13,7 +13,7 @@ import h5py
 import numpy as np
 
 from analysis import sweep_cases
-from jobs import grid
+from jobs import grid, states
 
 DEFAULTS = {
     "dataset": "fashion_mnist", "data": "", "model": "lenet", "norm": "group", "workers": "16", "topology": "ring", "weights": "metropolis",
@@ -87,6 +87,7 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
                            ("verdict", verdict if done else "NOT_VERIFIED"), ("reason", ""),
                            ("ended_utc", "2024-05-01T10:01:00Z" if done else "")):
             file.attrs[key] = value
+        file.attrs["pid_space"] = states.pid_space()
         file.attrs["pid"] = np.int64(os.getpid() if pid is None else pid)
         groups = {
             "config": {name: value for name, value in config.items() if name not in grid.LAUNCH},

@@ -54,6 +54,7 @@ class Run:
     ended: str
     host: str
     pid: int
+    pid_space: str
     config: dict
     environment: dict
     topology: dict
@@ -166,7 +167,7 @@ def _send_run(sender, path):
         with _open(path, unfinished) as file:
             run = _read_open_file(path, file)
         if unfinished:
-            lives = path.name.endswith(".running.h5") and writer_may_live(path, run.host, run.pid, run.started)
+            lives = path.name.endswith(".running.h5") and writer_may_live(path, run.pid_space, run.pid, run.started)
             run.state = "running" if lives else "interrupted"
         elif run.state != "complete":
             raise ValueError(f"it has the name of a complete run but its status is '{run.state}'")
@@ -241,7 +242,7 @@ def _read_open_file(path, file):
         reason=attributes.get("reason", ""), started=attributes["started_utc"], ended=attributes.get("ended_utc", ""),
         host=attributes.get("host", ""), pid=int(file.attrs.get("pid", 0)), rows=rows, recorded=recorded,
         sentences={key: _text(file["recorded"][key].attrs.get("sentence", key)) for key in recorded}, evaluated_workers=evaluated_workers,
-        class_histogram=histogram, **groups,
+        class_histogram=histogram, pid_space=attributes.get("pid_space", ""), **groups,
     )
 
 

@@ -4,7 +4,6 @@ Results stand in results/runs/<name>/, named after their case, with the log that
 """
 
 import os
-import socket
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -107,8 +106,6 @@ def _case_of(run, build, now):
     state, reason = run.verdict, run.reason
     if run.state == "running":
         state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
-        if run.host != socket.gethostname():
-            reason += f"; whether it still runs cannot be told from here: if not, move {run.path} away"
     elif run.state == "interrupted":
         state, reason = now.state(UNFINISHED_NAME.sub("", run.path.name))
         if state == "MISSING":  # it was started by hand, and kept no log

@@ -38,6 +38,7 @@ SCRIPT = """\
 cases={cases} asked=
 {modules}cd {root} || exit
 
+here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of jobs/states.py
 mark() {{ echo "# $(date -u +%FT%TZ) $*" >>"$log"; }}
 trap 'signalled=yes asked=yes; kill -USR1 $launcher' USR1  # 2 minutes before the time limit: the program saves its state and exits with 42
 
@@ -46,7 +47,7 @@ for line in ${{SLURM_ARRAY_TASK_ID:-${{*:-$(seq {count})}}}}; do
   result=${{!#}}
   log=${{result%.h5}}.log
   [ -e "$result" ] && continue
-  {{ mark "start pid $BASHPID on $HOSTNAME${{SLURM_ARRAY_JOB_ID:+, job ${{SLURM_ARRAY_JOB_ID}}_$line}}: $*"; exec "$@"; }} >>"$log" 2>&1 &
+  {{ mark "start pid $BASHPID on $here${{SLURM_ARRAY_JOB_ID:+, job ${{SLURM_ARRAY_JOB_ID}}_$line}}: $*"; exec "$@"; }} >>"$log" 2>&1 &
   launcher=$!
   until signalled=; wait $launcher; code=$?; [ -z "$signalled" ]; do :; done  # a signal ends `wait`, not what it waits for
   [ "$code$asked" = 0yes ] && [ ! -e "$result" ] && code=42  # mpirun of MPICH 4.0 may forget the code once it has passed on a signal

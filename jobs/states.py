@@ -10,11 +10,11 @@ No result is opened. A state is one of
     MISSING      it was never started
 """
 
+import contextlib
 import datetime
 import functools
 import os
 import re
-import socket
 import statistics
 import subprocess
 import time
@@ -23,11 +23,12 @@ from pathlib import Path
 from jobs import file_names
 
 # What was killed may have left half a line before it.
-LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?:, job (?P<job>\w+))?: .*"
+LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?: in (?P<pid_space>[\w-]*))?"
+                      r"(?:, job (?P<job>\w+))?: .*"
                       r"|failed: (?P<failed>.*)|interrupted|exit (?P<exit>\d+)\b.*)$")
 STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
 DUE = ("MISSING", "FAILED", "INTERRUPTED")  # what a runner starts
-SILENCE = 60.0  # seconds without a sign of a writer on another host, after which it counts as dead
+SILENCE = 60.0  # seconds without a sign of a writer on another host or in another container, after which it counts as dead
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
@@ -64,22 +65,33 @@ def submitted(script):
         return []
 
 
-def writer_may_live(running, host, pid, started):
-    """Whether the process `pid` of `host`, which began at or before `started` (ISO 8601, UTC), may still write the file `running`.
+def pid_space():
+    """The scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc."""
+    try:
+        return f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}-{os.stat('/proc/self/ns/pid').st_ino}"
+    except OSError:
+        return ""
 
-    The rule of bench/train/results/result_lock.cc: on another host the file's time of change tells, which a living writer
-    renews every 10 s.
+
+def writer_may_live(running, space, pid, started):
+    """True if process `pid` of the pid space `space`, started by `started` (ISO 8601, UTC), may still write the file `running`.
+
+    The rule is that of kernels/base/liveness.h: the pid decides in our own pid space, the file's modification time elsewhere.
     """
-    if host != socket.gethostname() or pid <= 0:
+    if not space or space != pid_space() or pid <= 0:
         try:
             return time.time() - Path(running).stat().st_mtime <= SILENCE
         except OSError:
             return False
     try:
+        with contextlib.suppress(PermissionError):  # another user's process, which /proc may hide
+            os.kill(pid, 0)
+        if os.readlink("/proc/self") != str(os.getpid()):  # /proc of another namespace
+            return True
         state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         boot = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
         claimed = datetime.datetime.fromisoformat(started.replace("Z", "+00:00")).timestamp()
-    except (FileNotFoundError, ProcessLookupError):
+    except (ProcessLookupError, OverflowError):
         return False
     except (OSError, ValueError, TypeError):
         return True
@@ -144,7 +156,8 @@ class Folder:
             start = next(first for first in range(number, -1, -1) if " start pid " in lines[first] or first == 0)
             return "FAILED", f"{sentence(lines[start + 1 : number]) or 'exit code ' + mark['exit']}; log: {path}"
         left_queue = mark["job"] and self.knows_jobs
-        if mark["pid"] and not left_queue and writer_may_live(path.with_suffix(".running.h5"), mark["host"], int(mark["pid"]), mark["at"]):
+        running = path.with_suffix(".running.h5")
+        if mark["pid"] and not left_queue and writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
             return "RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}"
         return "INTERRUPTED", self._last_words(mark["job"]) or f"log: {path}"
 

@@ -24,7 +24,8 @@ class StatesTest(unittest.TestCase):
         return states.Folder(self.folder).state("case")
 
     def test_a_log_tells_how_a_case_ended(self):
-        here, before = START.format(os.getpid(), socket.gethostname(), ""), ["train: an older sentence", "# 2026-01-01T00:00:00Z exit 1"]
+        here = START.format(os.getpid(), socket.gethostname(), f" in {states.pid_space()}")
+        before = ["train: an older sentence", "# 2026-01-01T00:00:00Z exit 1"]
         for lines, state, reason in (
             ([], "MISSING", "no result file"),
             ([*before, "epoch 4.00  lo" + here], "INTERRUPTED", "log: "),  # after a run that was killed within a line
@@ -43,6 +44,15 @@ class StatesTest(unittest.TestCase):
             with self.subTest(lines=lines):
                 found = self.state_of_log(*lines)
                 self.assertEqual((found[0], found[1][: len(reason)]), (state, reason))
+
+    def test_the_pid_space_decides_and_not_the_host_name(self):
+        running, own, no_process = self.folder / "case.running.h5", states.pid_space(), 2**30
+        running.touch()
+        self.assertEqual(self.state_of_log(START.format(no_process, "renamed", f" in {own}"))[0], "INTERRUPTED")
+        other_container = START.format(no_process, socket.gethostname(), f" in {own}0")
+        self.assertEqual(self.state_of_log(other_container)[0], "RUNNING")
+        os.utime(running, (0, 0))
+        self.assertEqual(self.state_of_log(other_container)[0], "INTERRUPTED")
 
     def test_what_slurm_said_of_a_job_without_an_end_is_its_reason(self):
         (self.folder / "slurm").mkdir()

@@ -103,7 +103,7 @@ class Running:
         self.log = open(log, "ab", buffering=0)
         self.process = subprocess.Popen(command, cwd=ROOT, env=launch.environment(), stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
-        self.mark(f"start pid {self.process.pid} on {socket.gethostname()}: {shlex.join(command)}")
+        self.mark(f"start pid {self.process.pid} on {socket.gethostname()} in {states.pid_space()}: {shlex.join(command)}")
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
 

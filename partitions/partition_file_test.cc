@@ -9,7 +9,7 @@
 #include <chrono>
 #include <thread>
 
-#include "kernels/base/partial_file.h"
+#include "kernels/base/liveness.h"
 #include "partitions/temporary_folder.h"
 
 namespace skewbench::partitions {
@@ -60,9 +60,9 @@ TEST(PartitionFile, RemovesWhatAKilledWriterLeft) {
   const pid_t dead = fork();
   if (dead == 0) _exit(0);
   waitpid(dead, nullptr, 0);
-  const auto partial = [](const std::string& host, pid_t writer) { return fmt::format(".skewbench-{}-{}.partial", host, writer); };
-  folder.write(partial(host_name(), dead), "half");
-  const std::vector<std::string> others = {partial(host_name(), getppid()), partial("elsewhere", dead), "split.h5.partial"};
+  const auto partial = [](const std::string& space, pid_t writer) { return fmt::format(".skewbench-{}-{}.partial", space, writer); };
+  folder.write(partial(pid_space(), dead), "half");
+  const std::vector<std::string> others = {partial(pid_space(), getppid()), partial("elsewhere", dead), "split.h5.partial"};
   for (const std::string& name : others) folder.write(name, "somebody's");
   write_partition_file(folder.path("split.h5"), make_file());
   EXPECT_EQ(files_in(folder), 1 + others.size());

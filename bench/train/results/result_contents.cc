@@ -8,6 +8,7 @@
 
 #include "bench/train/results/result_lock.h"
 #include "kernels/base/error.h"
+#include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train::result_contents {
@@ -172,6 +173,7 @@ void create_contents(const std::string& path, const RunDescription& run) {
   write_text(file, "ended_utc", "");
   write_text(file, "host", host_name());
   write_number(file, "pid", getpid());
+  write_text(file, "pid_space", pid_space());
   write_text(file, "job", job_name());
 
   write_group(file, "config", run.config);

@@ -10,6 +10,7 @@
 #include "bench/train/results/result_lock.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
@@ -149,7 +150,7 @@ class ResultFile::Writer {
     // At once, so that no kill leaves rows in a file that the next run does not ask; else what is there stays, under another name.
     if (is_known(paths_.running, run, rows)) std::filesystem::rename(partial.path(), paths_.running);
     else move_interrupted_aside(paths_), rename_without_overwriting(partial.path(), paths_.running);
-    heartbeat_ = std::make_unique<Heartbeat>(paths_.running);
+    heartbeat_ = start_heartbeat(paths_.running);
   }
 
   void append(const EvaluationRow& row) {
@@ -245,7 +246,7 @@ class ResultFile::Writer {
   RunDescription run_;
   Handle file_;
   std::vector<GrowingSet> columns_, recorded_, trajectory_;  // the last empty or one; all closed before the file
-  std::unique_ptr<Heartbeat> heartbeat_;
+  std::jthread heartbeat_;
 };
 
 ResultFile::ResultFile(const std::string& path, const RunDescription& description, const std::vector<EvaluationRow>& rows)

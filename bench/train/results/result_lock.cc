@@ -2,37 +2,31 @@
 
 #include <fcntl.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
-#include <limits>
-#include <mutex>
 #include <optional>
 #include <regex>
 
 #include "bench/train/results/result_file.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {
 
-constexpr double kClockToleranceSeconds = 2;  // the times compared are cut to seconds
-
-constexpr double kSilenceSeconds = 60;  // without a beat: more than clocks of hosts and caches of network file systems are off
 
 // Who writes a running file, as its root says.
 struct Owner {
   std::string host, started_utc, job;
-  int64_t pid = 0;
+  FileWriter process;
 };
 
 std::optional<int64_t> read_integer(hid_t file, const char* name) {
@@ -51,16 +45,9 @@ std::optional<Owner> read_owner(const std::string& path) {
   const auto host = hdf5::read_text(file, "host"), started = hdf5::read_text(file, "started_utc");
   const auto pid = read_integer(file, "pid");
   if (!host || !started || !pid || *pid <= 0) return std::nullopt;
-  return Owner{*host, *started, hdf5::read_text(file, "job").value_or(""), *pid};
-}
-
-// Whether the process that created a running file of this host still lives. Its pid may belong to another by now (pids
-// are small and start anew in containers): one that began after the file did.
-bool is_alive(const Owner& owner) {
-  tm started{};
-  const bool is_known = strptime(owner.started_utc.c_str(), "%Y-%m-%dT%H:%M:%SZ", &started) != nullptr;
-  return is_process_alive(
-      owner.pid, is_known ? static_cast<double>(timegm(&started)) + kClockToleranceSeconds : std::numeric_limits<double>::infinity());
+  FileWriter process{hdf5::read_text(file, "pid_space").value_or(""), *pid};
+  if (tm utc{}; strptime(started->c_str(), "%Y-%m-%dT%H:%M:%SZ", &utc)) process.started = static_cast<double>(timegm(&utc));
+  return Owner{*host, *started, hdf5::read_text(file, "job").value_or(""), process};
 }
 
 // A job that the scheduler has started anew runs nowhere else.
@@ -82,16 +69,12 @@ void require_dead_owner(const std::string& running) {
     std::this_thread::sleep_for(std::chrono::milliseconds(look));
   }
   REQUIRE(owner, "{} is in the way and is no result file of this suite; move it away", running);
-  if (is_of_earlier_start(owner->job)) return;
-  if (owner->host == host_name()) {
-    REQUIRE(!is_alive(*owner), "{} is being written by process {} on this host since {}", running, owner->pid, owner->started_utc);
-    return;
-  }
-  struct stat file{};
-  const double silence = stat(running.c_str(), &file) == 0 ? std::difftime(time(nullptr), file.st_mtime) : 0;
-  REQUIRE(silence > kSilenceSeconds,
-          "{} is being written by process {} on host {}{}{} since {}: its last sign is {:.0f} s old, and after {:.0f} s it counts as dead",
-          running, owner->pid, owner->host, owner->job.empty() ? "" : ", job ", owner->job, owner->started_utc, silence, kSilenceSeconds);
+  if (is_of_earlier_start(owner->job) || !is_alive(owner->process, running)) return;
+  if (owner->process.is_visible())
+    fail("{} is being written by process {} on this host since {}", running, owner->process.pid, owner->started_utc);
+  fail("{} is being written by process {} on host {}{}{} since {}: its last sign is {:.0f} s old, and after {:.0f} s it counts as dead",
+       running, owner->process.pid, owner->host, owner->host == host_name() ? " (another container or boot)" : "",
+       owner->job.empty() ? "" : ", job " + owner->job, owner->started_utc, seconds_of_silence(running), kSilenceSeconds);
 }
 
 }  // namespace
@@ -156,21 +139,6 @@ std::string job_name() {
   const char* job = std::getenv("SLURM_JOB_ID");
   const char* restarts = std::getenv("SLURM_RESTART_COUNT");
   return job ? fmt::format("{} restart {}", job, restarts ? restarts : "0") : "";
-}
-
-Heartbeat::Heartbeat(const std::string& path, std::chrono::milliseconds interval)
-    : file_(open(path.c_str(), O_RDONLY | O_CLOEXEC)), thread_([this, interval](const std::stop_token& stop) {
-        std::mutex mutex;
-        std::condition_variable_any wake;
-        std::unique_lock lock(mutex);
-        while (!wake.wait_for(lock, stop, interval, [] { return false; }) && !stop.stop_requested())
-          futimens(file_, nullptr);  // an error: no sign of life
-      }) {}
-
-Heartbeat::~Heartbeat() {
-  thread_.request_stop();
-  thread_.join();
-  close(file_);
 }
 
 std::string why_result_cannot_start(const std::string& path) {

@@ -1,10 +1,8 @@
 // Names and locks of result files (results/schema.md): which file a run may write, and how one takes its final name.
 #pragma once
 
-#include <chrono>
 #include <filesystem>
 #include <string>
-#include <thread>
 
 #include "kernels/base/hdf5_handles.h"
 
@@ -31,16 +29,5 @@ hdf5::Handle open_unfinished(const std::string& path);
 
 /// The batch job that this process belongs to, and how often the scheduler has started it anew: `4711 restart 2`. Empty outside of jobs.
 std::string job_name();
-
-/// While it lives, a file's time of change is never older than some seconds. So other hosts see that its writer lives.
-class Heartbeat {
- public:
-  explicit Heartbeat(const std::string& path, std::chrono::milliseconds interval = std::chrono::seconds(10));
-  ~Heartbeat();
-
- private:
-  const int file_;
-  std::jthread thread_;
-};
 
 }  // namespace skewbench::train

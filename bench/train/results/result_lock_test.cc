@@ -9,6 +9,7 @@
 #include <chrono>
 
 #include "bench/train/results/result_cases.h"
+#include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
@@ -85,10 +86,10 @@ TEST_F(ResultLockTest, ZombieIsDead) {
 
 // A running file with a lock of our choice.
 void write_lock(const fs::path& path, const std::string& suite, const std::string& host, int64_t pid, const std::string& started,
-                const std::string& job = "") {
+                const std::string& job = "", const std::string& space = pid_space()) {
   const Handle file(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose);
   const Handle space(H5Screate(H5S_SCALAR), H5Sclose);
-  const std::pair<const char*, std::string> texts[] = {{"suite", suite}, {"host", host}, {"started_utc", started}, {"job", job}};
+  const std::pair<const char*, std::string> texts[] = {{"suite", suite}, {"host", host}, {"started_utc", started}, {"job", job}, {"pid_space", space}};
   for (const auto& [name, text] : texts) {
     const Handle type(H5Tcopy(H5T_C_S1), H5Tclose);
     H5Tset_size(type, text.size() + 1);
@@ -107,11 +108,35 @@ TEST_F(ResultLockTest, LocksOfOthers) {
   EXPECT_EQ(why_result_cannot_start(in("run.h5")), "") << "this process began after the file: the pid was given out again";
 }
 
+TEST_F(ResultLockTest, ThePidSpaceDecidesAndNotTheHostName) {
+  const fs::path running = in("run.running.h5");
+  const int64_t no_process = 1 << 30;
+  for (const std::string& space : {pid_space() + "0", "0" + pid_space(), std::string()}) {  // other container, other boot, older file
+    write_lock(running, "skewbench", host_name(), no_process, "2999-01-01T00:00:00Z", "", space);
+    EXPECT_NE(why_result_cannot_start(in("run.h5")).find("another container or boot"), std::string::npos) << space;
+    write_lock(running, "skewbench", host_name(), getpid(), "2999-01-01T00:00:00Z", "", space);
+    fs::last_write_time(running, fs::file_time_type::clock::now() - std::chrono::hours(1));
+    EXPECT_EQ(why_result_cannot_start(in("run.h5")), "") << space;
+  }
+  write_lock(running, "skewbench", "renamed-host", no_process, "2999-01-01T00:00:00Z");
+  EXPECT_EQ(why_result_cannot_start(in("run.h5")), "");
+}
+
+TEST_F(ResultLockTest, PartialFilesOfOtherContainersStayUntilTheyAreSilent) {
+  const fs::path other = in(fmt::format(".skewbench-{}0-{}.partial", pid_space(), 1 << 30));
+  std::ofstream(other).close();
+  write_complete(in("one.h5"), 1);
+  ASSERT_TRUE(fs::exists(other));
+  fs::last_write_time(other, fs::file_time_type::clock::now() - std::chrono::hours(1));
+  write_complete(in("two.h5"), 1);
+  EXPECT_FALSE(fs::exists(other));
+}
+
 // Its processes cannot be seen from here, but the file's time of change and the scheduler tell.
 TEST_F(ResultLockTest, LocksOfOtherHostsEndWithTheirHeartbeatOrTheirJob) {
   const fs::path running = in("run.running.h5");
   const auto why_with = [&](const std::string& job) {
-    write_lock(running, "skewbench", "another-host", 1, "2024-05-01T10:00:00Z", job);
+    write_lock(running, "skewbench", "another-host", 1, "2024-05-01T10:00:00Z", job, "another-boot-1");
     return why_result_cannot_start(in("run.h5"));
   };
   EXPECT_NE(why_with("").find("on host another-host since"), std::string::npos);
@@ -132,7 +157,7 @@ TEST_F(ResultLockTest, ALivingWriterBeats) {
   std::ofstream(path).close();
   const auto old = fs::file_time_type::clock::now() - std::chrono::hours(1);
   fs::last_write_time(path, old);
-  const Heartbeat heartbeat(path, std::chrono::milliseconds(1));
+  const std::jthread heartbeat = start_heartbeat(path, std::chrono::milliseconds(1));
   for (int wait = 0; wait < 10'000 && fs::last_write_time(path) == old; ++wait) usleep(1000);
   EXPECT_GT(fs::last_write_time(path), old + std::chrono::minutes(59));
 }
