@@ -35,7 +35,7 @@ struct CommandLine {
 };
 
 void add_patience(CLI::App& app, double& patience) {
-  app.add_option("--patience", patience, "seconds that a rank waits while nothing comes, before it says for whom and all end; 0: for ever")
+  app.add_option("--patience", patience, "Seconds without progress on any rank after which the run ends; 0: no limit")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
 }
@@ -140,10 +140,13 @@ void run_row(Row& row, const exchange::Communicator& all, const std::vector<std:
   MPI_CALL(MPI_Comm_free(&some));
   MPI_Request done = MPI_REQUEST_NULL;
   MPI_CALL(MPI_Ibarrier(all.handle(), &done));
-  for (int is_done = 0; !is_done;) {
+  const auto are_all_done = [&] {
+    int is_done = 0;
     MPI_CALL(MPI_Test(&done, &is_done, MPI_STATUS_IGNORE));
     if (!is_done) usleep(1000);
-  }
+    return is_done != 0;
+  };
+  exchange::wait_until(are_all_done, [] { return std::vector<exchange::Missing>(); });
 }
 
 /// False if a row is wrong, on every rank.

@@ -8,6 +8,8 @@
 
 #include <cstdlib>
 
+#include "comm/exchange/progress_beacon.h"
+
 namespace skewbench::exchange {
 
 void check_mpi(int code, const char* call, const char* file, int line) {
@@ -40,7 +42,15 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watch_(patien
         "built with; use that MPI's own mpirun",
         launched, name);
   }
-  if (Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size() <= sysconf(_SC_NPROCESSORS_ONLN)) polls_before_yielding = 1 << 14;
+  const int ranks_here = Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size();
+  if (ranks_here <= sysconf(_SC_NPROCESSORS_ONLN)) polls_before_yielding = 1 << 14;
+  if (size == 1) return;
+  auto beacon = std::make_unique<ProgressBeacon>(ranks_here == size);
+  beacon->peers.resize(static_cast<std::size_t>(size));
+  constexpr int kBytes = sizeof(ProgressBeacon::Address);
+  MPI_CALL(MPI_Allgather(&beacon->address(), kBytes, MPI_BYTE, beacon->peers.data(), kBytes, MPI_BYTE, MPI_COMM_WORLD));
+  beacon->peers.erase(beacon->peers.begin() + rank);
+  watch_.connect(std::move(beacon));
 }
 
 MpiSession::~MpiSession() {

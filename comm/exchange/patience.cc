@@ -13,6 +13,8 @@
 #include <string_view>
 #include <tuple>
 
+#include "comm/exchange/progress_beacon.h"
+
 namespace skewbench::exchange {
 
 namespace {
@@ -36,6 +38,12 @@ bool is_told_within(double seconds) {
   const timespec wait{whole, static_cast<long>((seconds - static_cast<double>(whole)) * 1e9)};
   struct sigaction action{};
   return sigtimedwait(&told, nullptr, &wait) == SIGTERM && sigaction(SIGTERM, nullptr, &action) == 0 && action.sa_handler != SIG_IGN;
+}
+
+int64_t nanoseconds_on(clockid_t clock) {
+  timespec time{};
+  clock_gettime(clock, &time);
+  return time.tv_sec * 1'000'000'000 + time.tv_nsec;
 }
 
 /// One part for each edge, whatever pieces its message travels in.
@@ -114,19 +122,28 @@ void Watch::end(const Sight& sight, double seconds, int code) const {
   _exit(code);
 }
 
-void Watch::watch() const {
+void Watch::watch(clockid_t main_thread_clock) const {
   // Time is counted in looks: a run that a scheduler stops for an hour has not waited for an hour.
   const double interval = patience_ > 0 ? std::min(1.0, patience_ / 4) : 1.0;
   Sight last;
-  double seconds = 0;
+  double seconds = 0, since_received = 0, since_sent = 0;
   while (true) {
+    const int64_t processor_time = nanoseconds_on(main_thread_clock);
     const bool is_end = is_told_within(interval);
     if (is_over_) return;
     Sight sight = look(/*asks_all=*/is_end, last);  // else a wait that began since the last look is left alone
     if (!sight.is_stuck_since(last)) seconds = 0;
     else if (!is_end) seconds += interval;
     if (is_end) end(sight, seconds, 128 + SIGTERM);
-    if (patience_ > 0 && seconds >= patience_) end(sight, seconds, kTooLong);
+    since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
+    since_sent += interval;
+    // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
+    const bool makes_progress = seconds == 0 && nanoseconds_on(main_thread_clock) > processor_time;
+    if (patience_ > 0 && is_connected_ && makes_progress && since_sent >= patience_ / 4) {
+      beacon_->send();
+      since_sent = 0;
+    }
+    if (patience_ > 0 && std::min(seconds, since_received) >= patience_) end(sight, seconds, kTooLong);
     last = std::move(sight);
   }
 }
@@ -138,7 +155,14 @@ void block_signal(int number) {
 
 Watch::Watch(double patience) : patience_(patience) {
   block_signal(SIGTERM);
-  thread_ = std::thread([this] { watch(); });
+  clockid_t clock{};
+  pthread_getcpuclockid(pthread_self(), &clock);
+  thread_ = std::thread([this, clock] { watch(clock); });
+}
+
+void Watch::connect(std::unique_ptr<ProgressBeacon> beacon) {
+  beacon_ = std::move(beacon);
+  is_connected_ = true;
 }
 
 Watch::~Watch() {

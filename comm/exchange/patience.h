@@ -1,7 +1,8 @@
 // How a rank waits for messages, and who says what it waits for when that lasts too long or the run is told to end.
 //
 // A thread beside the main one (Watch) makes no MPI call and sleeps. Once a second it looks whether the main thread is still in
-// the same wait or the same MPI call. After `patience` seconds without a byte it prints that, and the process ends with kTooLong;
+// the same wait or the same MPI call. Ranks that make progress report it to all others (progress_beacon.h), so a rank may wait for a
+// computation of any length. After `patience` seconds without a byte or a report it prints its wait, and the process ends with kTooLong;
 // the launcher then ends the other ranks. On SIGTERM it prints at once what its rank is at, whatever the main thread does, and
 // the process ends. So whoever kills one rank of a run that hangs reads from each other one where it stands:
 //
@@ -12,9 +13,11 @@
 #pragma once
 
 #include <sched.h>
+#include <time.h>
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <thread>
 #include <vector>
@@ -29,7 +32,7 @@ struct Missing {
 };
 
 constexpr int kTooLong = 124;      ///< exit code of a rank that lost patience, as timeout(1) has it
-constexpr double kPatience = 600;  ///< seconds: a neighbour may evaluate or prepare its data meanwhile
+constexpr double kPatience = 600;  ///< seconds
 
 /// What the main thread is at. It alone writes, but for `is_asked`; relaxed, as a report needs no order among them.
 struct Activity {
@@ -75,6 +78,8 @@ void wait_until(IsDone is_done, TellMissing missing) {
 /// of a handler there, over what lies before it.
 void block_signal(int number);
 
+class ProgressBeacon;
+
 /// The thread. One in a process, for as long as MPI is in use: MpiSession has it.
 class Watch {
  public:
@@ -84,16 +89,20 @@ class Watch {
   Watch(const Watch&) = delete;
   Watch& operator=(const Watch&) = delete;
 
+  /// Connects this watch to those of the other ranks. Call it once.
+  void connect(std::unique_ptr<ProgressBeacon> beacon);
+
   std::atomic<int> rank{-1};  ///< -1: MPI has not said it yet
 
  private:
   struct Sight;
   Sight look(bool asks_all, const Sight& last) const;
   [[noreturn]] void end(const Sight& sight, double seconds, int code) const;
-  void watch() const;
+  void watch(clockid_t main_thread_clock) const;
 
   const double patience_;
-  std::atomic<bool> is_over_{false};
+  std::unique_ptr<ProgressBeacon> beacon_;
+  std::atomic<bool> is_connected_{false}, is_over_{false};
   std::thread thread_;
 };
 

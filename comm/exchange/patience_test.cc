@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
+#include "comm/exchange/progress_beacon.h"
 
 namespace skewbench::exchange {
 namespace {
@@ -68,6 +70,28 @@ TEST(Patience, StartsAnewWithEveryByteAndNeverEndsAComputation) {
     _exit(bytes < 1'000'000 ? 0 : 1);
   };
   EXPECT_EXIT(crawl(), testing::ExitedWithCode(0), "");
+}
+
+/// Stays in an MPI call for `seconds`, while a second rank runs `other`.
+void wait_beside(void (*other)(), double patience, unsigned seconds) {
+  auto own = std::make_unique<ProgressBeacon>(true), others = std::make_unique<ProgressBeacon>(true);
+  own->peers = {others->address()};
+  others->peers = {own->address()};
+  const bool is_other = fork() == 0;
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  Rank rank(patience);
+  rank.watch.connect(std::move(is_other ? others : own));
+  if (is_other) other();
+  const InMpi call("MPI_Barrier(everybody)");
+  sleep(seconds);
+  _exit(0);
+}
+
+TEST(Patience, LastsWhileAnotherRankComputes) { EXPECT_EXIT(wait_beside(compute, 2, 4), testing::ExitedWithCode(0), ""); }
+
+TEST(Patience, EndsWhenTheOtherRankWaitsOrIsBlocked) {
+  EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
+  EXPECT_EXIT(wait_beside([] { pause(); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
 }
 
 TEST(Told, ToEndWhileItWaits) {

@@ -1,0 +1,39 @@
+// UDP datagrams by which the watchdogs of a run (patience.h) tell each other that their ranks make progress.
+//
+// MPI cannot carry them: the main thread may be blocked in it, and MPI_THREAD_MULTIPLE would change the timings that we measure.
+// If no datagram gets through, each watchdog judges by its own rank alone.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <vector>
+
+namespace skewbench::exchange {
+
+class ProgressBeacon {
+ public:
+  /// The address of a beacon, as plain bytes in network order.
+  struct Address {
+    uint64_t token = 0;               ///< random; datagrams with other content are ignored
+    std::array<uint32_t, 8> hosts{};  ///< IPv4 addresses; 0: unused
+    uint16_t port = 0;
+  };
+
+  /// Opens a port. A run on one host uses the loopback interface only.
+  explicit ProgressBeacon(bool is_single_host);
+  ~ProgressBeacon();
+  ProgressBeacon(const ProgressBeacon&) = delete;
+  ProgressBeacon& operator=(const ProgressBeacon&) = delete;
+
+  const Address& address() const { return address_; }
+  void send() const;     ///< reports progress to all peers, without blocking
+  bool receive() const;  ///< true if a peer has reported progress since the last call
+
+  std::vector<Address> peers;
+
+ private:
+  const int socket_;
+  Address address_;
+};
+
+}  // namespace skewbench::exchange
