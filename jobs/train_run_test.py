@@ -92,6 +92,13 @@ class RunTest(unittest.TestCase):
             self.assertEqual(got[name].tobytes(), want[name].tobytes(), f"{name}: {got[name]} instead of {want[name]}")
 
 
+class Length(RunTest):
+    def test_steps_are_rounded_once_over_the_run(self):
+        arrays, _ = contents(self.result(1, ("batch", "7"), ("epochs", "10"), ("eval-every", "2.5")))  # 84 / 49 steps an epoch
+        self.assertEqual(arrays["step"].tolist(), [0, 4, 9, 13, 17])
+        self.assertEqual(arrays["epoch"].tolist(), (arrays["samples"] / 84).tolist())
+
+
 class Contents(RunTest):
     def test_the_file_is_complete_and_by_the_schema(self):
         n, e, r, s = WORKERS, EVALUATIONS, 2, STEPS

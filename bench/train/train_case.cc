@@ -110,12 +110,10 @@ class TrainingRun {
       preflight_ = preflight(settings_, data_.dataset, out, exchange_, run_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
       evaluator_ = std::make_unique<Evaluator<T>>(run_, data_.dataset, settings_.eval_samples, settings_.eval_workers);
-      const int64_t per_step = settings_.hyper.batch * settings_.workers;
-      steps_per_epoch_ = data_.dataset.train.count / per_step;
-      REQUIRE(steps_per_epoch_ >= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
-              settings_.hyper.batch, per_step, data_.dataset.train.count);
-      steps_ = std::llround(settings_.epochs * static_cast<double>(steps_per_epoch_));
-      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {}", settings_.epochs, steps_per_epoch_);
+      REQUIRE(epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
+              settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
+      steps_ = std::llround(steps_in(settings_.epochs));
+      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs, steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
     if (!settings.trajectory) past_ = checkpoints_.read(run_.state(), recorded_names());
@@ -131,8 +129,7 @@ class TrainingRun {
     progress.headline(summary());
     if (settings_.preflight) progress.headline("preflight: " + preflight_);
     if (!warning_.empty()) progress.headline("WARNING: " + warning_);
-    const double steps_per_unit = settings_.eval_every_is_steps ? 1 : static_cast<double>(steps_per_epoch_);
-    const auto evaluations = evaluation_steps(settings_.eval_every * steps_per_unit, steps_);
+    const auto evaluations = evaluation_steps(settings_.eval_every_is_steps ? settings_.eval_every : steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress.headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress.headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
@@ -142,7 +139,7 @@ class TrainingRun {
     if (settings_.trajectory) append_trajectory();
     auto next = std::ranges::upper_bound(evaluations, first);
     for (int64_t step = first; step < steps_; ++step) {
-      training_.step(static_cast<double>(step) / static_cast<double>(steps_per_epoch_));
+      training_.step(epoch_after(step));
       if (settings_.trajectory) append_trajectory();
       progress.step(step + 1, MPI_Wtime() - start_);
       const bool is_due = step + 1 == *next;
@@ -166,6 +163,14 @@ class TrainingRun {
   }
 
  private:
+  /// The samples of so many steps, divided by the size of the training set.
+  double epoch_after(int64_t steps) const {
+    return static_cast<double>(steps * settings_.hyper.batch * settings_.workers) / static_cast<double>(data_.dataset.train.count);
+  }
+
+  /// Not rounded. The factor makes an exact half round up despite floating-point error, for the last step and evaluations alike.
+  double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
+
   std::string diverged(const std::string& reason, Progress& progress) {
     progress.headline("DIVERGED: " + reason);
     return finish("DIVERGED", reason);
@@ -269,7 +274,7 @@ class TrainingRun {
     }
     EvaluationRow row;
     row.step = step;
-    row.epoch = static_cast<double>(step) / static_cast<double>(steps_per_epoch_);
+    row.epoch = epoch_after(step);
     row.full = full;
     row.train_loss = mean_training_loss(step);
     int64_t samples = run_.feed().samples_drawn();
@@ -417,7 +422,7 @@ class TrainingRun {
   std::unique_ptr<ResultFile> file_;  // rank 0
   Checkpoints checkpoints_;
   Past past_;  // rows of this process included
-  int64_t steps_per_epoch_ = 0, steps_ = 0;
+  int64_t steps_ = 0;
   double start_ = 0;
 };
 
