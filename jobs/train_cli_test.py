@@ -280,7 +280,7 @@ class Files(TrainTest):
     def test_a_run_leaves_its_result_alone_and_a_second_one_refuses(self):
         code, output, errors = self.run_train(*small(), "--out", str(self.out / "x.h5"), ranks=2)
         self.assertEqual(code, [0, 0], errors)
-        self.assertRegex(output, r"epoch 1\.00 +loss [\d.]+ .*accuracy [\d.]+ %.* consensus [\d.e-]+ +[\d.]+ s\n")
+        self.assertRegex(output, r"epoch 1\.00 +loss [\d.]+ .*accuracy [\d.]+ %.* consensus [\d.e-]+ +[\d.]+ s +\d+ samples/s\n")
         self.assertNotIn("\r", output, "plain lines in a log")
         self.assertEqual([path.name for path in self.out.iterdir()], ["x.h5"])
         self.assert_refused("exists", *small())

@@ -98,6 +98,18 @@ class Length(RunTest):
         self.assertEqual(arrays["step"].tolist(), [0, 4, 9, 13, 17])
         self.assertEqual(arrays["epoch"].tolist(), (arrays["samples"] / 84).tolist())
 
+    def test_a_run_that_ends_between_two_averages_warns(self):
+        expected = {"fedavg:every=4": "^$", "fedavg:every=3": "between two averages .* step 6", "fedavg": "before its first average",
+                    "slowmo:every=7": "^$", "slowmo:every=4": "last at step 5", "skewscout:over=fedavg,every=5": "last at step 5"}
+        for algorithm, pattern in expected.items():
+            with self.subTest(algorithm):
+                path = self.folder / f"{algorithm}.h5"
+                output = self.run_train({**SMALL, "topology": "complete", "algorithm": algorithm}, 1, path)
+                with h5py.File(path, "r") as file:
+                    warning = file["environment"].attrs.get("warning", "")
+                self.assertRegex(warning, pattern)
+                self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
+
 
 class Contents(RunTest):
     def test_the_file_is_complete_and_by_the_schema(self):

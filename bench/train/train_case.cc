@@ -159,7 +159,9 @@ class TrainingRun {
     }
     if (const std::string by_hand = training_.queue() ? describe_by_hand(*training_.queue()) : ""; !by_hand.empty())
       progress.headline(by_hand);
-    return finish("PASSED", "");
+    const std::string warning = warning_between_averages();
+    if (!warning.empty()) progress.headline("WARNING: " + warning);
+    return finish("PASSED", "", warning);
   }
 
  private:
@@ -170,6 +172,15 @@ class TrainingRun {
 
   /// Not rounded. The factor makes an exact half round up despite floating-point error, for the last step and evaluations alike.
   double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
+
+  /// Empty unless the run has ended between two periodic averages.
+  std::string warning_between_averages() const {
+    const int64_t since = training_.algorithm().steps_since_average();
+    if (since == 0 || settings_.workers == 1) return "";
+    return fmt::format("{} ended at step {}, {}: the workers' own models may score worse than their average",
+                       settings_.options.text("algorithm"), steps_,
+                       since == steps_ ? "before its first average" : fmt::format("between two averages (the last at step {})", steps_ - since));
+  }
 
   std::string diverged(const std::string& reason, Progress& progress) {
     progress.headline("DIVERGED: " + reason);
@@ -369,10 +380,10 @@ class TrainingRun {
     write([&](ResultFile& file) { file.append_trajectory({reinterpret_cast<const double*>(all.data()), all.size() / sizeof(double)}); });
   }
 
-  std::string finish(const std::string& verdict, const std::string& reason) {
+  std::string finish(const std::string& verdict, const std::string& reason, const std::string& warning = "") {
     const std::vector<EdgeRow> edges = gather_edges();
     write([&](ResultFile& file) {
-      file.finish(verdict, reason, edges);
+      file.finish(verdict, reason, edges, warning);
       checkpoints_.remove_all();
     });
     return verdict;

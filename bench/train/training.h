@@ -21,6 +21,7 @@ class Training {
   void step(double epoch);
 
   Run<T>& run() { return *run_; }
+  const Algorithm& algorithm() const { return *algorithm_; }
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host
 
  private:

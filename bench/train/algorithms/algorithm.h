@@ -20,6 +20,8 @@ class Algorithm {
   virtual ~Algorithm() = default;
   /// One step of every local worker: run.x(i) at step t -> run.x(i) at step t + 1.
   virtual void step() = 0;
+  /// For algorithms that average all models periodically: the steps since the last average. A run that ends between two warns.
+  virtual int64_t steps_since_average() const { return 0; }
 };
 
 // What graphs an algorithm runs on; each refuses a topology with the reason.

@@ -16,10 +16,15 @@ struct FedAvg : Algorithm {
   Run<T>& run;
   LocalStep<T> local{run};
   MeanOfAll<T> mean{run};
+  int64_t& since_average = run.template shared_record<int64_t>("steps_since_average")[0];
+
+  int64_t steps_since_average() const override { return since_average; }
 
   void step() override {
+    ++since_average;
     run.for_each_worker([&](int i) { local.take(i, run.x(i)); });
     if ((run.step() + 1) % run.parameters().count("every") != 0) return;
+    since_average = 0;
     const T* average = mean.of(run.x);
     run.for_each_worker([&](int i) { run.copy(average, run.x(i), run.exchanged()); });
   }

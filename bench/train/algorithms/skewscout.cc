@@ -91,6 +91,8 @@ struct SkewScout : Algorithm {
   const std::span<double> seen = run.template shared_record<double>("objective", std::ssize(knob.values));  // J of each, when last used
   static constexpr double kNever = -1;
 
+  int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
+
   void step() override {
     const int64_t period = run.parameters().count("travel");
     if ((run.step() + 1) % period == 0 && run.workers() > 1) {

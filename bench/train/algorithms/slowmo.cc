@@ -20,10 +20,15 @@ struct SlowMo : Algorithm {
   MeanOfAll<T> mean{run};
   Vectors<T> half = run.vectors("half_step", Keep::scratch);
   T *const slow_model = run.shared_vector("slow_model"), *const slow_momentum = run.shared_vector("slow_momentum");
+  int64_t& since_average = run.template shared_record<int64_t>("steps_since_average")[0];
+
+  int64_t steps_since_average() const override { return since_average; }
 
   void step() override {
+    ++since_average;
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, run.x}});
     if (run.step() % every != fires_at || run.lr() == 0) return;  // a rate of 0 has moved nothing, and nothing can be divided by it
+    since_average = 0;
     using Times = typename Run<T>::Times;
     T* moved = run.gradient();
     run.combine({{1, slow_model}, {-1, mean.of(run.x)}}, moved);  // rounded once

@@ -68,7 +68,10 @@ void Progress::evaluation(const EvaluationRow& row) {
   } else {
     line += fmt::format("  average {:.4g}", row.loss_of_average);
   }
-  fmt::print(out_, "{}  consensus {:.2g}  {:.1f} s\n", line, row.consensus_distance, row.seconds_total);
+  line += fmt::format("  consensus {:.2g}  {:.1f} s", row.consensus_distance, row.seconds_total);
+  const double training = row.seconds_total - (row.seconds_evaluation.empty() ? 0 : std::ranges::max(row.seconds_evaluation));
+  if (row.samples > 0 && training > 0) line += fmt::format("  {:.0f} samples/s", static_cast<double>(row.samples) / training);
+  fmt::print(out_, "{}\n", line);
   std::fflush(out_);
 }
 

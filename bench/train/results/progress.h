@@ -16,7 +16,7 @@ class Progress {
 
   void headline(const std::string& text);     ///< a line of its own
   void step(int64_t step, double seconds);    ///< at most five updates a second
-  void evaluation(const EvaluationRow& row);  ///< one line with loss, accuracy [min max], average, consensus
+  void evaluation(const EvaluationRow& row);  ///< one line with loss, accuracy [min max], average, consensus, time, samples/s
 
  private:
   void clear();

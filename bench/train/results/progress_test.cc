@@ -66,6 +66,14 @@ TEST(Progress, AnEvaluationIsOneLine) {
             "epoch 1.50  loss 0.5 [0.25 0.75]  accuracy 85.0 % [80.1 89.9]  average 91.2 %  consensus 0.12  12.3 s\n");
 }
 
+TEST(Progress, SamplesPerSecondExcludeEvaluation) {
+  EvaluationRow row = example_row();
+  row.samples = 5000;
+  row.seconds_evaluation = {2, 2.34};
+  const std::string line = logged(true, [&](Progress& progress) { progress.evaluation(row); });
+  EXPECT_TRUE(line.ends_with("  12.3 s  500 samples/s\n")) << line;
+}
+
 TEST(Progress, WithoutClassesTheLineHasTheLossOfTheAverage) {
   EvaluationRow row = example_row();
   row.accuracy = {kNan, kNan, kNan};

@@ -171,7 +171,7 @@ class ResultFile::Writer {
 
   // SWMR mode cannot change a text, and a kill while another mode does leaves an unreadable file: the texts change in a
   // copy, which then takes the running file's place.
-  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges) {
+  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning) {
     static_assert(sizeof(EdgeRow) == 4 * sizeof(int64_t));  // a row of the dataset
     change([&] {
       require_in_place();
@@ -189,6 +189,11 @@ class ResultFile::Writer {
       const std::pair<const char*, std::string> texts[] = {
           {"verdict", verdict}, {"reason", reason}, {"ended_utc", utc_now()}, {"status", "complete"}};
       for (const auto& [name, text] : texts) hdf5::write_text(file, name, text);
+      if (!warning.empty()) {
+        const Handle group = hdf5::take(H5Gopen2(file, "environment", H5P_DEFAULT), H5Gclose, "its copy has no environment");
+        const auto earlier = hdf5::read_text(group, "warning");
+        hdf5::write_text(group, "warning", earlier ? *earlier + "; " + warning : warning);
+      }
       hdf5::check(file.close(), "its copy cannot be closed");
       sync_to_disk(copy.path());
       std::filesystem::rename(copy.path(), paths_.running, error);
@@ -263,9 +268,9 @@ void ResultFile::append_trajectory(std::span<const double> vectors) {
   writer_->append_trajectory(vectors);
 }
 
-void ResultFile::finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges) {
+void ResultFile::finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning) {
   REQUIRE(writer_, "a result file is finished once");
-  std::exchange(writer_, nullptr)->finish(verdict, reason, edges);
+  std::exchange(writer_, nullptr)->finish(verdict, reason, edges, warning);
 }
 
 }  // namespace skewbench::train

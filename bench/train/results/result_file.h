@@ -82,8 +82,8 @@ class ResultFile {
 
   /// Writes edge_bytes, verdict (PASSED, DIVERGED), reason and status `complete`, closes, waits for
   /// the disk and renames to `NAME.h5`. Refuses if that has come to exist; the file then keeps its running name.
-  /// Nothing can be appended afterwards.
-  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges);
+  /// Nothing can be appended afterwards. A `warning` is added to that of the group `environment`.
+  void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning = "");
 
  private:
   class Writer;
