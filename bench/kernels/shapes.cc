@@ -4,11 +4,11 @@
 #include <cctype>
 #include <charconv>
 #include <filesystem>
-#include <fstream>
 #include <set>
 #include <sstream>
 
 #include "kernels/base/error.h"
+#include "kernels/base/text_file.h"
 
 namespace skewbench::bench_kernels {
 namespace {
@@ -54,6 +54,8 @@ std::vector<Shape> parse_shapes(const std::string& text, const std::string& file
     shape.network = network;
     if (!(words >> shape.operation)) continue;
     const std::string where = fmt::format("{}:{}", file, number);
+    const auto is_plain = [](unsigned char byte) { return std::isprint(byte) || std::isspace(byte); };
+    REQUIRE(std::ranges::all_of(words.str(), is_plain), "{}: '{}' is not printable ASCII", where, escaped_line(line));
     std::string rest;
     REQUIRE(words >> shape.layer >> shape.dimensions && !(words >> rest), "{}: a line is an operation, a layer and its extents", where);
     shape.extents = parse_extents(shape.dimensions, where);
@@ -67,15 +69,11 @@ std::vector<Shape> read_shapes(const std::string& folder) {
   REQUIRE(std::filesystem::is_directory(folder), "there is no folder {} of shapes", folder);
   std::vector<std::string> files;
   for (const auto& entry : std::filesystem::directory_iterator(folder))
-    if (entry.path().extension() == ".txt") files.push_back(entry.path().string());
+    if (entry.path().extension() == ".txt" && !entry.path().filename().string().starts_with('.')) files.push_back(entry.path().string());
   std::sort(files.begin(), files.end());
   std::vector<Shape> shapes;
-  for (const std::string& file : files) {
-    std::ifstream stream(file);
-    std::ostringstream text;
-    text << stream.rdbuf();
-    for (Shape& shape : parse_shapes(text.str(), file)) shapes.push_back(std::move(shape));
-  }
+  for (const std::string& file : files)
+    for (Shape& shape : parse_shapes(read_text_file(file, "the list of shapes"), file)) shapes.push_back(std::move(shape));
   REQUIRE(!shapes.empty(), "{} has no shapes", folder);
   return shapes;
 }

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "kernels/testing/test_arrays.h"
+#include "partitions/temporary_folder.h"
 
 namespace skewbench::bench_kernels {
 namespace {
@@ -29,6 +30,16 @@ TEST(Shapes, WhatIsNoLine) {
   EXPECT_EQ(refusal("conv2d conv1 h28w\n"), "shapes/net.txt:1: h28w is not a list of extents such as h28w28c1");
   EXPECT_EQ(refusal("conv2d conv1 h2h3\n"), "shapes/net.txt:1: h2h3 has h twice");
   EXPECT_EQ(refusal("relu a count1\nrelu a count2\n"), "shapes/net.txt:2: relu a is there twice");
+}
+
+TEST(Shapes, FilesOfOtherSystems) {
+  partitions::TemporaryFolder folder;
+  folder.write("net.txt", "\uFEFFrelu a count1\rrelu b count2\r\n");
+  folder.write("._net.txt", "metadata");
+  const auto shapes = read_shapes(folder.path(""));
+  ASSERT_EQ(shapes.size(), 2u);
+  EXPECT_EQ(shapes[0].operation, "relu");
+  EXPECT_EQ(refusal("relu\u00A0r count1\n"), "shapes/net.txt:1: 'relu\\xC2\\xA0r count1' is not printable ASCII");
 }
 
 TEST(Shapes, TheTreesOwn) {

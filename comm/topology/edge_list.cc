@@ -1,20 +1,20 @@
 #include <algorithm>
-#include <cerrno>
 #include <charconv>
-#include <cstring>
-#include <fstream>
+#include <cmath>
 #include <map>
 #include <optional>
+#include <sstream>
 #include <string_view>
 
 #include "comm/topology/families.h"
 #include "kernels/base/error.h"
+#include "kernels/base/text_file.h"
 
 namespace skewbench::topology {
 
 namespace {
 
-constexpr std::string_view kBlank = " \t\r";
+constexpr std::string_view kBlank = " \t";
 
 std::string_view trimmed(std::string_view text) {
   const size_t first = text.find_first_not_of(kBlank);
@@ -22,26 +22,34 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
 }
 
-/// Two integers, separated by blanks or by one comma with or without blanks, and nothing else.
+/// Removes a whole number from the front of `text`. NumPy's savetxt writes 3 as 3.0e+00.
+std::optional<int> take_worker_id(std::string_view& text) {
+  double id = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id);
+  if (error != std::errc() || id != std::floor(id) || std::fabs(id) > 1e9) return {};
+  text.remove_prefix(static_cast<size_t>(end - text.data()));
+  return static_cast<int>(id);
+}
+
+/// Two ids, separated by blanks or one comma. The empty attributes of NetworkX, "{}", may follow.
 std::optional<Edge> parse_edge(std::string_view text) {
-  const char* const end = text.data() + text.size();
-  Edge edge{};
-  const auto [after_from, from_error] = std::from_chars(text.data(), end, edge.from);
-  if (from_error != std::errc()) return {};
-  const std::string_view after(after_from, static_cast<size_t>(end - after_from));
-  std::string_view rest = trimmed(after);
-  if (rest.starts_with(',')) rest = trimmed(rest.substr(1));
-  if (rest.size() == after.size()) return {};  // nothing separates the two
-  const auto [after_to, to_error] = std::from_chars(rest.data(), end, edge.to);
-  if (to_error != std::errc() || after_to != end) return {};
-  return edge;
+  const auto take_separator = [&] {
+    const size_t before = text.size();
+    text = trimmed(text);
+    if (text.starts_with(',')) text = trimmed(text.substr(1));
+    return text.size() < before;
+  };
+  const std::optional<int> from = take_worker_id(text);
+  if (!from || !take_separator()) return {};
+  const std::optional<int> to = take_worker_id(text);
+  if (!to || !(text.empty() || (take_separator() && text == "{}"))) return {};
+  return Edge{*from, *to};
 }
 
 }  // namespace
 
 Graph read_edge_list(const std::string& path, int workers) {
-  std::ifstream file(path);
-  REQUIRE(file.is_open(), "cannot open the edge list '{}': {}", path, std::strerror(errno));
+  std::istringstream file(read_text_file(path, "the edge list"));
   bool is_directed = false, is_first = true;
   std::map<Edge, int> line_of;  // an undirected edge is kept as (smaller, larger)
   int highest = -1, number = 0;
@@ -56,7 +64,8 @@ Graph read_edge_list(const std::string& path, int workers) {
     }
     is_first = false;
     std::optional<Edge> edge = parse_edge(text);
-    REQUIRE(edge, "edge list '{}', line {}: expected two worker ids, not '{}'", path, number, text);
+    REQUIRE(edge, "edge list '{}', line {}: expected two worker ids, not '{}'{}", path, number, escaped_line(text),
+ text.ends_with('}') && !text.ends_with("{}") ? "; edge attributes are not supported (NetworkX omits them with data=False)" : "");
     for (const int id : {edge->from, edge->to}) {
       REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id, workers - 1);
     }
@@ -66,7 +75,6 @@ Graph read_edge_list(const std::string& path, int workers) {
     const auto [first, is_added] = line_of.emplace(*edge, number);
     REQUIRE(is_added, "edge list '{}', line {}: '{}' stands already in line {}", path, number, text, first->second);
   }
-  REQUIRE(!file.bad(), "cannot read the edge list '{}'", path);
 
   std::vector<Edge> edges;
   for (const auto& [edge, line] : line_of) edges.push_back(edge);

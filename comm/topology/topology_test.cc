@@ -305,6 +305,19 @@ TEST_F(EdgeListFile, BlanksCommasCommentsAndLineEnds) {
   EXPECT_EQ(read("# then\n directed # that is\n0 1\n1 0\n1 2\n2 1\n", 3).edges(), chain);
 }
 
+TEST_F(EdgeListFile, FilesOfOtherPrograms) {
+  const auto chain = graph_of("chain", 3).edges();
+  for (const char* text : {"\uFEFF0 1\r\n1 2\r\n", "0 1\r1 2\r", "0 1 {}\n1,2,{}\n", "0.0e+00 1.0e+00\n1.0 2.0\n"})
+    EXPECT_EQ(read(text, 3).edges(), chain) << text;
+  const std::u16string wide = u"\uFEFF0 1\r\n1 2\r\n";
+  const std::string utf16(reinterpret_cast<const char*>(wide.data()), 2 * wide.size());
+  EXPECT_EQ(read(utf16, 3).edges(), chain);
+  EXPECT_REFUSED(read(utf16.substr(2), 3), "contains zero bytes");
+  EXPECT_REFUSED(read(utf16 + "x", 3), "as UTF-16");
+  EXPECT_REFUSED(read("0 1\r\n1\u00A02\r\n", 3), "line 2: expected two worker ids, not '1\\xC2\\xA02'");
+  EXPECT_REFUSED(read("0 1 {'weight': 2}\n", 2), "edge attributes are not supported");
+}
+
 TEST_F(EdgeListFile, BadLinesAreNamed) {
   const std::vector<std::string> no_pairs = {"0",    "0 1 2", "0 x",           "x 0",        "0;1", "0,,1", "0 1,", "0.5 1",
                                              "01-2", "0-1",   "99999999999 0", "undirected", "i,j", "1,",   "1 ,",  ","};

@@ -1,0 +1,55 @@
+#include "kernels/base/text_file.h"
+
+#include <iconv.h>
+
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+
+#include "kernels/base/error.h"
+
+namespace skewbench {
+namespace {
+
+/// Converts in place; false if that fails.
+bool convert_from_utf16(std::string& text) {
+  const iconv_t converter = iconv_open("UTF-8", "UTF-16");
+  if (converter == reinterpret_cast<iconv_t>(-1)) return false;
+  std::string converted(2 * text.size(), '\0');
+  char *from = text.data(), *to = converted.data();
+  std::size_t unread = text.size(), room = converted.size();
+  iconv(converter, &from, &unread, &to, &room);
+  iconv_close(converter);
+  text.assign(converted.data(), to);
+  return unread == 0;
+}
+
+}  // namespace
+
+std::string read_text_file(const std::string& path, std::string_view what) {
+  std::ifstream file(path, std::ios::binary);
+  REQUIRE(file.is_open(), "cannot open {} '{}': {}", what, path, std::strerror(errno));
+  std::string bytes, text;
+  for (char byte; file.get(byte);) bytes += byte;
+  REQUIRE(!file.bad(), "cannot read {} '{}'", what, path);
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF"))
+    REQUIRE(convert_from_utf16(bytes), "cannot decode {} '{}' as UTF-16; save it as UTF-8", what, path);
+  REQUIRE(bytes.find('\0') == bytes.npos, "{} '{}' contains zero bytes (\\x00); save it as plain text in UTF-8", what, path);
+  for (std::size_t at = bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0; at < bytes.size(); ++at) {
+    if (bytes[at] != '\r') text += bytes[at];
+    else if (bytes[at + 1] != '\n') text += '\n';
+  }
+  return text;
+}
+
+std::string escaped_line(std::string_view line) {
+  constexpr std::size_t kLongest = 80;
+  std::string text;
+  for (const char byte : line.substr(0, kLongest)) {
+    if (byte >= ' ' && byte <= '~') text += byte;
+    else text += fmt::format("\\x{:02X}", static_cast<unsigned char>(byte));
+  }
+  return line.size() > kLongest ? text + "..." : text;
+}
+
+}  // namespace skewbench
