@@ -67,6 +67,12 @@ class BenchCommTest(unittest.TestCase):
         row = next(line for line in output.splitlines() if line.startswith("PASSED"))
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
 
+    def test_known_limits_are_skipped(self):
+        for way, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"), ("auto", "100TB", "memory")):
+            codes, output, errors = self.run_on(2, "--workers", "2", "--ways", way, "--sizes", size)
+            self.assertEqual(codes, [0, 0], output + errors)
+            self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
+
     def test_refusals(self):
         edges = self.folder / "edges.txt"
         edges.write_text("0 1\n2 3\n")

@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cmath>
 
 #include "bench/comm/operation.h"
 #include "comm/exchange/placement.h"
@@ -14,8 +15,8 @@ namespace skewbench::bench_comm {
 namespace {
 
 int64_t parse_bytes(const std::string& text) {
-  const double bytes = parse_quantity(text, "a vector's size", kSizes);
-  REQUIRE(bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && bytes == static_cast<double>(static_cast<int64_t>(bytes)),
+  const double typed = parse_quantity(text, "a vector's size", kSizes), bytes = std::round(typed);  // 4.1 * 1e9 is no whole double
+  REQUIRE(bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
           "a vector has whole numbers of 4 B and one at least, so it cannot have {}", text);
   return static_cast<int64_t>(bytes);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
 #include <set>
 #include <tuple>
 
@@ -22,6 +23,23 @@ void PingPong::round() {
   if (rank == b_) send();
 }
 
+void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges) {
+  constexpr int64_t kMost = std::numeric_limits<int>::max();
+  for (const bool sent : {true, false}) {
+    std::map<int, int64_t> with_rank;
+    int64_t messages = 0;
+    for (const auto& [from, to] : graph.edges()) {
+      const int own = sent ? from : to, other = sent ? to : from;
+      if (!placement.hosts(own) || (edges == Edges::between_ranks && placement.hosts(other))) continue;
+      ++with_rank[placement.rank_of(other)];
+      ++messages;
+    }
+    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank: more than MPI_Neighbor_alltoallv counts", messages, count);
+    for (const auto& [rank, part] : with_rank)
+      REQUIRE(part * count <= kMost / 4, "{} floats from one rank to another in one message: it must be below 2 GiB", part * count);
+  }
+}
+
 NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement,
                                        const topology::Graph& graph, int64_t count, Edges edges)
     : count_(count) {
@@ -36,21 +54,19 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
     }
   }
   exchange::agree(communicator, [&] {
+    require_sizes(placement, graph, count, edges);
     for (const bool sent : {true, false}) {
       Direction& way = sent ? out_ : in_;
       // The sender orders by the receiver's rank, the receiver by the sender's: between two ranks both see (from, to).
       std::ranges::sort(way.edges, {}, [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
-      const int64_t floats = std::ssize(way.edges) * count, most = std::numeric_limits<int>::max();
-      REQUIRE(floats <= most, "{} messages of {} floats from one rank: more than MPI_Neighbor_alltoallv counts", way.edges.size(), count);
       int64_t before = 0;
       for (const int rank : neighbours) {
         const int64_t part = count * std::ranges::count(way.edges, rank, [&](const topology::Edge& edge) { return remote_of(edge, sent); });
-        REQUIRE(part <= most / 4, "{} floats from one rank to another in one message: it must be below 2 GiB", part);
         way.counts.push_back(static_cast<int>(part));
         way.displacements.push_back(static_cast<int>(before));
         before += part;
       }
-      way.packed.resize(static_cast<std::size_t>(floats));
+      way.packed.resize(static_cast<std::size_t>(before));
     }
   });
   const std::vector<int> ranks(neighbours.begin(), neighbours.end());

@@ -35,6 +35,8 @@ class NeighbourAlltoallv {
   /// all.
   NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement, const topology::Graph& graph,
                      int64_t count, Edges edges = Edges::between_ranks);
+  /// Throws if the constructor would refuse these sizes on this rank. Allocates no messages.
+  static void require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges);
   ~NeighbourAlltoallv();
   NeighbourAlltoallv(const NeighbourAlltoallv&) = delete;
   NeighbourAlltoallv& operator=(const NeighbourAlltoallv&) = delete;

@@ -6,6 +6,7 @@
 #include <optional>
 #include <span>
 
+#include "bench/comm/known_limits.h"
 #include "bench/comm/limits.h"
 #include "bench/harness/environment.h"
 
@@ -146,12 +147,17 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
             double budget, const MakeOperation& make) {
   Row row{each};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
+  row.reason = exceeded_limit(each, communicator, memory);
+  if (!row.reason.empty()) {
+    row.verdict = "SKIPPED";
+    return row;
+  }
   std::unique_ptr<Workplace> place;
   std::unique_ptr<Operation> operation;
   try {
     place = std::make_unique<Workplace>(each, communicator, memory);
     operation = make(*place);
-  } catch (const Error& error) {  // a way that this machine does not have: found together, so on every rank
+  } catch (const Error& error) {  // set-up is collective, so every rank gets here
     row.verdict = "FAILED", row.reason = error.what();
     return row;
   }

@@ -67,6 +67,12 @@ double slowest_rank(const std::vector<Traffic>& sent, int workers, int ranks, co
 void print_plans(const std::string& name, const Wishes& wishes) {
   constexpr int kMost = 10'000'000;  // trees have their edges in memory: 2 GB
   const int workers = wishes.workers;
+  std::string needed;
+  if (workers == 0) needed += " --workers 16";
+  if (wishes.latency.empty() && wishes.from.empty()) needed += " --latency 25us";
+  if (wishes.bandwidth.empty() && wishes.from.empty()) needed += " --bandwidth 10GB/s";
+  if (wishes.model.empty()) needed += " --model 40MB";
+  REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
   REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
   REQUIRE(wishes.accuracy > 0 && wishes.accuracy < 1, "the accuracy of consensus is between 0 and 1, not {}", wishes.accuracy);
   Links links{};

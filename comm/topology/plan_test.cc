@@ -146,7 +146,8 @@ TEST(Plan, TheTableTakesMeasuredLinks) {
   EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.05 ms        89     716 ms    0.05075\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.4 ms         2     121 ms          2\n"), std::string::npos) << table;
   wishes.from = "";
-  EXPECT_REFUSED(print_plans("", wishes), "--latency is a number and a unit");
+  EXPECT_REFUSED(print_plans("", wishes), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
+  EXPECT_REFUSED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
   wishes.latency = "1s", wishes.bandwidth = "1B/s";
   EXPECT_REFUSED(print_plans("rnig", wishes), "did you mean 'ring'");
 }

@@ -87,6 +87,7 @@ int main(int argc, char** argv) {
       "--from", wishes.from,
       "a result of comm_bench (FILE.h5), whose latency and bandwidth are taken; without --workers its times stand beside predictions");
   app.add_option("--accuracy", wishes.accuracy, "to which part of the first distance from the mean gossip has to come [0.01]");
+  for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy"}) app.get_option(option)->needs("--compare");
   CLI11_PARSE(app, argc, argv);
   try {
     if (with_list) {
