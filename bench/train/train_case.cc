@@ -129,7 +129,8 @@ class TrainingRun {
     progress.headline(summary());
     if (settings_.preflight) progress.headline("preflight: " + preflight_);
     if (!warning_.empty()) progress.headline("WARNING: " + warning_);
-    const auto evaluations = evaluation_steps(settings_.eval_every_is_steps ? settings_.eval_every : steps_in(settings_.eval_every), steps_);
+    const auto evaluations =
+        evaluation_steps(settings_.eval_every_is_steps ? settings_.eval_every : steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress.headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress.headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
@@ -177,9 +178,9 @@ class TrainingRun {
   std::string warning_between_averages() const {
     const int64_t since = training_.algorithm().steps_since_average();
     if (since == 0 || settings_.workers == 1) return "";
-    return fmt::format("{} ended at step {}, {}: the workers' own models may score worse than their average",
-                       settings_.options.text("algorithm"), steps_,
-                       since == steps_ ? "before its first average" : fmt::format("between two averages (the last at step {})", steps_ - since));
+    return fmt::format(
+        "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps_,
+        since == steps_ ? "before its first average" : fmt::format("between two averages (the last at step {})", steps_ - since));
   }
 
   std::string diverged(const std::string& reason, Progress& progress) {

@@ -23,8 +23,7 @@ namespace {
 
 constexpr int kMostThreads = 1024;
 constexpr const char* kDataSentence = "the folder of the data set, and of files that options name; no part of the case";
-constexpr const char* kPatienceSentence =
-    "seconds that a rank waits for others while nothing comes, before it says for whom and the run ends; 0: for ever; no part of the case";
+constexpr const char* kPatienceSentence = "Seconds without progress on any rank after which the run ends; 0: no limit. No part of the case";
 constexpr const char* kPreflightSentence =
     "first look whether all ranks are one program on the same data and the disk has room, and time the exchange for a second; no part of "
     "the case";

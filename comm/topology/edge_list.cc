@@ -64,8 +64,9 @@ Graph read_edge_list(const std::string& path, int workers) {
     }
     is_first = false;
     std::optional<Edge> edge = parse_edge(text);
-    REQUIRE(edge, "edge list '{}', line {}: expected two worker ids, not '{}'{}", path, number, escaped_line(text),
- text.ends_with('}') && !text.ends_with("{}") ? "; edge attributes are not supported (NetworkX omits them with data=False)" : "");
+    REQUIRE(
+        edge, "edge list '{}', line {}: expected two worker ids, not '{}'{}", path, number, escaped_line(text),
+        text.ends_with('}') && !text.ends_with("{}") ? "; edge attributes are not supported (NetworkX omits them with data=False)" : "");
     for (const int id : {edge->from, edge->to}) {
       REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id, workers - 1);
     }

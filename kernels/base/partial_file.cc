@@ -44,7 +44,9 @@ void sync_to_disk(const std::string& path) {
   REQUIRE(is_synced, "{} cannot be flushed to disk: {}", path, std::strerror(error));
 }
 
-PartialFile::PartialFile(const std::string& folder) : path_((fs::path(folder) / partial_name({pid_space().empty() ? host_name() : pid_space(), getpid()})).string()), heartbeat_(start_heartbeat(path_)) {
+PartialFile::PartialFile(const std::string& folder)
+    : path_((fs::path(folder) / partial_name({pid_space().empty() ? host_name() : pid_space(), getpid()})).string()),
+      heartbeat_(start_heartbeat(path_)) {
   std::error_code ignored;  // tidying up is no reason to fail
   for (const auto& entry : fs::directory_iterator(folder, ignored)) {
     const std::string name = entry.path().filename().string();

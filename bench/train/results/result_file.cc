@@ -268,7 +268,8 @@ void ResultFile::append_trajectory(std::span<const double> vectors) {
   writer_->append_trajectory(vectors);
 }
 
-void ResultFile::finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning) {
+void ResultFile::finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges,
+                        const std::string& warning) {
   REQUIRE(writer_, "a result file is finished once");
   std::exchange(writer_, nullptr)->finish(verdict, reason, edges, warning);
 }
