@@ -86,11 +86,11 @@ TEST_F(ResultLockTest, ZombieIsDead) {
 
 // A running file with a lock of our choice.
 void write_lock(const fs::path& path, const std::string& suite, const std::string& host, int64_t pid, const std::string& started,
-                const std::string& job = "", const std::string& space = pid_space()) {
+                const std::string& job = "", const std::string& pids = pid_space()) {
   const Handle file(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose);
   const Handle space(H5Screate(H5S_SCALAR), H5Sclose);
   const std::pair<const char*, std::string> texts[] = {
-      {"suite", suite}, {"host", host}, {"started_utc", started}, {"job", job}, {"pid_space", space}};
+      {"suite", suite}, {"host", host}, {"started_utc", started}, {"job", job}, {"pid_space", pids}};
   for (const auto& [name, text] : texts) {
     const Handle type(H5Tcopy(H5T_C_S1), H5Tclose);
     H5Tset_size(type, text.size() + 1);
