@@ -1,38 +1,39 @@
-# What nvcc adds to the Makefile: CUDA kernels, in the same libraries, and the programs that run them. build/bin and build/gpu are
+# What nvcc adds to the Makefile: CUDA kernels and the programs that run them. build/bin and build/gpu are
 # linked with NVIDIA's runtime; in build/cuda_on_cpu the same kernels run on the CPU (kernels/cuda_on_cpu/rules.mk).
 ON_CPU := $(BUILD)/cuda_on_cpu
 
+## CUDA
 .PHONY: bench-kernels bench-gpu test-gpu cuda-report
 KERNEL_COUNTS = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 --counts $(BUILD)/cuda/counts.json
-bench-kernels: setup ## speed of every kernel on the host; counts of translated CUDA kernels
+bench-kernels: setup ## speed of host kernels, counts of CUDA kernels
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels $(if $(NVCC),$(ON_CPU)/bin/bench_kernels)
 	$(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
 	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
 
-bench-gpu: ## speed of CUDA kernels on a GPU, beside cuDNN; OPTIONS=... chooses rows
+bench-gpu: ## speed of CUDA kernels on a GPU, beside cuDNN; OPTIONS=
 	python3 jobs/gpu_run.py check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels
 	python3 jobs/gpu_run.py bench --build $(BUILD) $(OPTIONS)
 
 WITHOUT = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
-test-gpu: ## every CUDA test on a GPU, with compute-sanitizer where it is; writes results/gpu/
+test-gpu: ## all CUDA tests on a GPU; writes results/gpu/
 	python3 jobs/gpu_run.py check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(GPU_TESTS)
 	python3 jobs/gpu_run.py test --build $(BUILD)
 
-cuda-report: setup ## registers, spills, widths, occupancy, traffic of every CUDA kernel, without a GPU
+cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
 	$(if $(NVCC),$(KERNEL_COUNTS) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
 	$(PYTHON) jobs/cuda_report.py --build $(BUILD) --json $(BUILD)/cuda/report.json
 
 .PHONY: bench-cuda-on-cpu
-bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## translated kernels beside the same loops in C++, checks off
+bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## translated kernels beside the same loops in C++
 	$(if $(NVCC),$<,echo 'no nvcc: CUDA kernels are not built')
 
 .PHONY: mutants
-mutants: setup ## change CUDA kernels in one place at a time: their tests must notice; ONLY=OPERATION
+mutants: setup ## check that tests notice changed kernels; ONLY=OPERATION
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(patsubst %,$(ON_CPU)/mutants/%,$(or $(ONLY),$(MUTATED))),echo 'no nvcc: CUDA kernels are not built')
 	failed=0; for operation in $(if $(NVCC),$(or $(ONLY),$(MUTATED))); do \
 	  $(ON_CPU)/mutants/$$operation kernels/mutants.toml $$operation || failed=1; done; exit $$failed
@@ -46,33 +47,37 @@ CUDA_LIB_DIR := $(firstword $(wildcard $(CUDA_HOME)/lib64 $(CUDA_HOME)/lib $(CUD
 NVIDIA_HEADERS := $(CUDA_HOME)/include /usr/local/include /usr/include /usr/include/$(shell uname -m)-linux-gnu
 HAS_CUDNN    := $(firstword $(wildcard $(addsuffix /cudnn.h,$(NVIDIA_HEADERS))))
 HAS_NCCL     := $(firstword $(wildcard $(addsuffix /nccl.h,$(NVIDIA_HEADERS))))
-CUDA_INCLUDE := $(if $(filter-out /usr,$(CUDA_HOME)),-isystem $(CUDA_HOME)/include) -DSKEWBENCH_CUDA $(if $(HAS_CUDNN),-DSKEWBENCH_CUDNN) $(if $(HAS_NCCL),-DSKEWBENCH_NCCL)
+CUDA_INCLUDE := $(if $(filter-out /usr,$(CUDA_HOME)),-isystem $(CUDA_HOME)/include)
 CUDA_LINK    := -L$(CUDA_LIB_DIR) -Wl$(comma)-rpath$(comma)$(CUDA_LIB_DIR) -Wl$(comma)--as-needed $(if $(HAS_CUDNN),-lcudnn)
 CUDA_LIBS    := $(CUDA_LINK) $(if $(HAS_NCCL),-lnccl) -lcudart_static -ldl -lrt -lpthread
 NVCC_FLAGS   := -std=c++20 -O3 -lineinfo -fmad=false -ccbin $(CXX) -I. -Xptxas -v -MMD -MP
 ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80,sm_80,sm_90]'
 
-CU_SOURCES := $(sort $(shell find kernels comm bench -name '*.cu' ! -path '*/cuda_on_cpu/*'))
-PARTS += $(CU_SOURCES)
+CU_SOURCES := $(filter %.cu,$(SOURCES))
+CUDA_PARTS := $(filter %.cu %_cuda.cc $(if $(HAS_CUDNN),%_cudnn.cc) $(if $(HAS_NCCL),%_nccl.cc),$(SOURCES))
+
+NEEDS_TOOLKIT := $(CUDA_CODE) $(CUDA_TESTS) kernels/cuda_on_cpu/%
+TOOLKIT_STAMP := $(CUDA_HOME) $(NVCC) $(NVCC_FLAGS) $(ARCHITECTURES)
+$(eval $(call stamp,toolkit,TOOLKIT_STAMP))
+$(call object,$(filter %.cc,$(filter $(NEEDS_TOOLKIT),$(FILES)))): $(BUILD)/stamps/toolkit
 
 # One call of nvcc gives the object, the PTX that is translated, the cubins and ptxas' report, all kept under build/cuda.
-$(BUILD)/obj/%.cu.o: %.cu $(BUILD)/flags
+$(BUILD)/obj/%.cu.o: %.cu $(BUILD)/stamps/toolkit
 	$(say) NVCC $<
 	mkdir -p $(@D) $(BUILD)/cuda/$*
 	$(NVCC) $(NVCC_FLAGS) $(ARCHITECTURES) -MF $(@:.o=.d) --keep --keep-dir $(BUILD)/cuda/$* -c $< -o $@ >$(BUILD)/cuda/$*/ptxas.txt 2>&1 \
 	  || { cat $(BUILD)/cuda/$*/ptxas.txt; rm -f $@; exit 1; }
--include $(patsubst %.cu,$(BUILD)/obj/%.cu.d,$(CU_SOURCES))
 
 include kernels/cuda_on_cpu/rules.mk
 
 # Tests of kernels, twice: for a GPU, and with the kernels on the CPU, as the driver and the kernels' benchmark.
 GPU_TESTS := $(patsubst %.cc,$(BUILD)/gpu/tests/%,$(CUDA_TESTS))
-$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(BUILD)/gpu/tests/$(patsubst %.cc,%,$(test)),$(test),$(LIBS_of_tests))))
+$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(BUILD)/gpu/tests/$(patsubst %.cc,%,$(test)),$(test),cuda)))
 
 KERNELS_ON_CPU := $(call translated,$(CU_SOURCES))
-$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(ON_CPU)/tests/$(patsubst %.cc,%,$(test)),$(test),$(LIBS_of_tests))))
-$(eval $(call program,$(ON_CPU)/bin/train,bench/train/train_main.cc))
-$(eval $(call program,$(ON_CPU)/bin/bench_kernels,bench/kernels/bench_kernels_main.cc))
+$(foreach test,$(CUDA_TESTS),$(eval $(call program,$(ON_CPU)/tests/$(patsubst %.cc,%,$(test)),$(test),cuda)))
+$(eval $(call program,$(ON_CPU)/bin/train,bench/train/train_main.cc,cuda))
+$(eval $(call program,$(ON_CPU)/bin/bench_kernels,bench/kernels/bench_kernels_main.cc,cuda))
 PROGRAMS_ON_CPU := $(ON_CPU)/bin/train $(ON_CPU)/bin/bench_kernels $(patsubst %.cc,$(ON_CPU)/tests/%,$(CUDA_TESTS))
 $(PROGRAMS_ON_CPU): $(KERNELS_ON_CPU)
 tests: $(PROGRAMS_ON_CPU)
@@ -82,19 +87,16 @@ folders_of = $(sort $(patsubst kernels/%/,%,$(filter kernels/%,$(dir $(1)))))
 MUTATED := $(filter $(call folders_of,$(CU_SOURCES)),$(call folders_of,$(CUDA_TESTS)))
 MUTANT_PROGRAMS := $(patsubst %,$(ON_CPU)/mutants/%,$(MUTATED))
 define mutated
-$(ON_CPU)/mutants/$(1): $(call object,$(filter kernels/$(1)/%,$(CUDA_TESTS))) $(call mutable,$(filter kernels/$(1)/%,$(CU_SOURCES)))
+$(call program,$(ON_CPU)/mutants/$(1),$(filter kernels/$(1)/%,$(CUDA_TESTS)),cuda)
+$(ON_CPU)/mutants/$(1): $(MUTANTS) $(call mutable,$(filter kernels/$(1)/%,$(CU_SOURCES)))
 $(ON_CPU)/mutants/$(1): $(if $(filter-out products,$(1)),$(call translated,$(filter kernels/products/%,$(CU_SOURCES))))
 endef
 $(foreach operation,$(MUTATED),$(eval $(call mutated,$(operation))))
-$(MUTANT_PROGRAMS): $(MUTANTS) $(call links,kernels)
-$(MUTANT_PROGRAMS): private FURTHER = $(LIBS_of_tests)
 
 # Libraries that stand in for NVIDIA's come last, behind all that calls them.
 STAND_INS := $(BUILD)/lib/libnccl_on_mpi.a $(CUDA_ON_CPU)
-$(BUILD)/lib/libnccl_on_mpi.a: $(call object,$(filter %_on_mpi.cc,$(SOURCES)))
+$(BUILD)/lib/libnccl_on_mpi.a: $(if $(HAS_NCCL),$(call object,$(filter %_on_mpi.cc,$(SOURCES))))
 $(PROGRAMS_ON_CPU) $(MUTANT_PROGRAMS): $(STAND_INS)
-	$(say) LINK $@
-	mkdir -p $(@D)
-	$(COMPILER) $(filter %.o,$^) $(filter-out %.o $(STAND_INS),$^) $(STAND_INS) $(FURTHER) $(LIBS) $(CUDA_LINK) -lpthread -o $@
+	$(call link,$(STAND_INS) $(CUDA_LINK))
 
 endif

@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "kernels/base/text_file.h"
 #include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"
@@ -31,12 +32,6 @@ void count_words(const std::string& text, std::byte* cells) {
   }
 }
 
-std::string with_visible_bytes(const std::string& text) {
-  std::string shown;
-  for (const char c : text) shown += c >= ' ' && c <= '~' ? std::string(1, c) : fmt::format("\\x{:02x}", c & 0xff);
-  return shown;
-}
-
 Split load_news(const std::string& path) {
   InputFile file(path);
   const std::string text = file.read_text();
@@ -60,7 +55,7 @@ Split load_news(const std::string& path) {
   while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)
-      fail("{} holds class '{}' at news {}, expected 1 to {}", file.path(), with_visible_bytes(label.substr(0, 20)), split.count, kClasses);
+      fail("{} holds class '{}' at news {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)), split.count, kClasses);
     split.labels.push_back(label[0] - '1');
     split.samples.resize(split.samples.size() + kCells);
     for (int i = 0; i < 2; ++i) {

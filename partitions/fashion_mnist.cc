@@ -9,8 +9,8 @@ namespace skewbench::partitions {
 namespace {
 
 constexpr uint32_t kImagesMagic = 0x803, kLabelsMagic = 0x801;  // type 8 = unsigned byte, with 3 and 1 dimensions
-constexpr uint32_t kSide = 28;
-constexpr int kClasses = 10;
+constexpr uint32_t kIdxSide = 28;
+constexpr int kIdxClasses = 10;
 
 int64_t read_count(InputFile& file, uint32_t expected_magic, const char* kind) {
   const uint32_t magic = file.read_big_endian("magic number");
@@ -26,8 +26,9 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
   InputFile images(find_data_file(directory, prefix + "-images-idx3-ubyte"));
   split.count = read_count(images, kImagesMagic, "images");
   const uint32_t height = images.read_big_endian("height"), width = images.read_big_endian("width");
-  REQUIRE(height == kSide && width == kSide, "{} holds images of {}x{}, expected {}x{}", images.path(), height, width, kSide, kSide);
-  images.read(split.count * kSide * kSide, "images", split.samples);
+  REQUIRE(height == kIdxSide && width == kIdxSide, "{} holds images of {}x{}, expected {}x{}", images.path(), height, width, kIdxSide,
+          kIdxSide);
+  images.read(split.count * kIdxSide * kIdxSide, "images", split.samples);
   images.expect_end();
 
   InputFile labels(find_data_file(directory, prefix + "-labels-idx1-ubyte"));
@@ -39,7 +40,8 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
   labels.expect_end();
   for (const std::byte byte : bytes) {
     const int label = std::to_integer<int>(byte);
-    REQUIRE(label < kClasses, "{} holds label {} at item {}, expected 0 to {}", labels.path(), label, split.labels.size(), kClasses - 1);
+    REQUIRE(label < kIdxClasses, "{} holds label {} at item {}, expected 0 to {}", labels.path(), label, split.labels.size(),
+            kIdxClasses - 1);
     split.labels.push_back(label);
   }
   return split;
@@ -52,8 +54,8 @@ Dataset load_fashion_mnist(const std::string& directory) {
   const auto folder = find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
   Dataset dataset;
   dataset.name = "fashion_mnist";
-  dataset.shape = {SampleType::u8, {kSide, kSide, 1}};
-  dataset.classes = kClasses;
+  dataset.shape = {SampleType::u8, {kIdxSide, kIdxSide, 1}};
+  dataset.classes = kIdxClasses;
   dataset.source = folder.string();
   dataset.train = load_split(folder, "train");
   dataset.test = load_split(folder, "t10k");

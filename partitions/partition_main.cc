@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "kernels/base/version.h"
 #include "partitions/data_warnings.h"
 #include "partitions/dataset.h"
 #include "partitions/feature_skew.h"
@@ -80,13 +81,14 @@ void run(const Options& options) {
 
 int main(int argc, char** argv) {
   CLI::App app("Splits a training set over workers and shows the classes of each.");
+  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   Options options;
   describe(app, options);
   try {
     app.parse(argc, argv);
     run(options);
-  } catch (const CLI::CallForHelp&) {
-    fmt::print("{}", app.help());
+  } catch (const CLI::Success& answered) {  // --help, --version
+    return app.exit(answered);
   } catch (const std::exception& error) {  // ours, the command line's, and running out of memory
     fmt::print(stderr, "partition: {}\n", error.what());
     return 1;

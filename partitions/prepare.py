@@ -19,10 +19,11 @@ import warnings
 import zlib
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("partitions", "jobs")]
+sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("partitions", ".")]
+
+from jobs import launch  # before h5py: see jobs/__init__.py
 
 import h5py
-import launch
 import numpy as np
 from image_folder import ImageFolder
 from image_pixels import DataError, archive_images, fit, read_image

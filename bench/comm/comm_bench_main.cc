@@ -20,6 +20,7 @@
 #include "bench/comm/measure.h"
 #include "comm/codec/codecs.h"
 #include "kernels/base/compare.h"
+#include "kernels/base/version.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::bench_comm {
@@ -196,6 +197,7 @@ int main(int argc, char** argv) {
   omp_set_num_threads(1);
   bench_comm::CommandLine line;
   CLI::App app("What talking to neighbours costs: rounds of decentralized learning's communication, checked and timed", "comm_bench");
+  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   try {
     const exchange::MpiSession session(&argc, &argv, bench_comm::patience_of(argc, argv));
     const exchange::Communicator communicator;

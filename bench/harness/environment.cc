@@ -1,6 +1,5 @@
 #include "bench/harness/environment.h"
 
-#include <dnnl.h>
 #include <fcntl.h>
 #include <fmt/ranges.h>
 #include <hdf5.h>
@@ -23,6 +22,7 @@
 #include "comm/exchange/mpi_support.h"
 #include "kernels/base/error.h"
 #include "kernels/base/partial_file.h"
+#include "kernels/base/version.h"
 
 namespace skewbench::harness {
 namespace {
@@ -109,11 +109,6 @@ std::string mpi_version() {
   return line;
 }
 
-std::string onednn_version() {
-  const dnnl_version_t* version = dnnl_version();
-  return fmt::format("{}.{}.{}", version->major, version->minor, version->patch);
-}
-
 std::string hdf5_version() {
   unsigned major = 0, minor = 0, release = 0;
   REQUIRE(H5get_libversion(&major, &minor, &release) >= 0, "HDF5 does not tell its version");
@@ -126,21 +121,6 @@ std::string compiler() {
 #else
   return "g++ " __VERSION__;
 #endif
-}
-
-// The instruction set that oneDNN chooses its kernels for.
-std::string instruction_set() {
-  switch (const dnnl_cpu_isa_t isa = dnnl_get_effective_cpu_isa()) {
-    case dnnl_cpu_isa_sse41: return "SSE4.1";
-    case dnnl_cpu_isa_avx: return "AVX";
-    case dnnl_cpu_isa_avx2: return "AVX2";
-    case dnnl_cpu_isa_avx2_vnni: return "AVX2 with VNNI";
-    case dnnl_cpu_isa_avx512_core: return "AVX-512";
-    case dnnl_cpu_isa_avx512_core_vnni: return "AVX-512 with VNNI";
-    case dnnl_cpu_isa_avx512_core_bf16: return "AVX-512 with bf16";
-    case dnnl_cpu_isa_avx512_core_amx: return "AVX-512 with AMX";
-    default: return fmt::format("oneDNN's number {:#x}", static_cast<unsigned>(isa));
-  }
 }
 
 // Of the first scheduler that says something.
@@ -227,17 +207,16 @@ std::string communication_settings() {
 
 std::vector<std::pair<std::string, std::string>> describe_environment(const Cores& cores, const std::string& argv) {
   const GitState git = git_state();
-  return {{"git_revision", git.revision},
+  return {{"version", kVersion},
+          {"git_revision", git.revision},
           {"git_dirty", git.dirty},
           {"cpu", cpu_model()},
           {"cores", fmt::format("{}", cores.cores)},
           {"ranks", fmt::format("{}", cores.ranks)},
           {"oversubscribed", cores.is_oversubscribed ? "yes" : "no"},
           {"mpi", mpi_version()},
-          {"onednn", onednn_version()},
           {"hdf5", hdf5_version()},
           {"compiler", compiler()},
-          {"instruction_set", instruction_set()},
           {"placement", cores.hosts.empty() ? kUnknown : placement_text(cores.hosts)},
           {"job", first_of({"SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID"})},
           {"node_list", first_of({"SLURM_JOB_NODELIST"})},

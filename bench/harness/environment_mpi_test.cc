@@ -82,8 +82,8 @@ TEST(Environment, HasTheKeysOfTheSchemaAndNoEmptyValue) {
     EXPECT_FALSE(value.empty()) << key;
     EXPECT_EQ(value.find('\n'), std::string::npos) << key;
   }
-  EXPECT_EQ(keys, (std::vector<std::string>{"git_revision", "git_dirty", "cpu", "cores", "ranks", "oversubscribed", "mpi", "onednn", "hdf5",
-                                            "compiler", "instruction_set", "placement", "job", "node_list", "settings", "argv", "host"}));
+  EXPECT_EQ(keys, (std::vector<std::string>{"version", "git_revision", "git_dirty", "cpu", "cores", "ranks", "oversubscribed", "mpi",
+                                            "hdf5", "compiler", "placement", "job", "node_list", "settings", "argv", "host"}));
   std::map<std::string, std::string> values(texts.begin(), texts.end());
   EXPECT_EQ(values["cores"], "2");
   EXPECT_EQ(values["ranks"], "3");

@@ -27,6 +27,8 @@
 #include "bench/kernels/runner.h"
 #include "kernels/base/error.h"
 #include "kernels/base/partial_file.h"
+#include "kernels/base/version.h"
+#include "kernels/products/dnnl_version.h"
 
 namespace skewbench::bench_kernels {
 namespace {
@@ -71,6 +73,8 @@ harness::Columns facts_of(const Peaks& host, const Peaks& on_device, const std::
   const auto cores = static_cast<int>(sysconf(_SC_NPROCESSORS_ONLN));
   harness::Columns facts;
   for (auto& [name, text] : harness::describe_environment({1, cores, false, {host_name()}}, argv)) facts.emplace_back(name, text);
+  facts.emplace_back("onednn", dnnl_support::onednn_version());
+  facts.emplace_back("instruction_set", dnnl_support::instruction_set());
   facts.insert(facts.end(), {{"device", device_name},
                              {"host_peak_bytes_per_second", host.bytes_per_second},
                              {"host_peak_flops_per_second", host.flops_per_second},
@@ -138,6 +142,7 @@ int main(int argc, char** argv) {
   omp_set_num_threads(1);
   bench_kernels::CommandLine line;
   CLI::App app("How fast is each kernel, on the host and on a CUDA device?", "bench_kernels");
+  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   bench_kernels::describe(app, line);
   std::string words;
   for (int i = 0; i < argc; ++i) words += (i ? " " : "") + std::string(argv[i]);

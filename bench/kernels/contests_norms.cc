@@ -1,4 +1,6 @@
 // Normalisations, forward and backward; batch norm's with given statistics, too.
+#include <fmt/format.h>
+
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
 #include "kernels/batch_norm/batch_norm.h"

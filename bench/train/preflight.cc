@@ -119,12 +119,10 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &hosts, 1, MPI_INT, MPI_SUM, communicator.handle()));
   require_same_origin(settings, dataset, communicator);
   const int64_t free = require_space(out, of_case.state().bytes(), communicator);
-#ifdef SKEWBENCH_NCCL
-  if (settings.on_device && settings.options.text("exchange") == "auto") {  // it would do without NCCL, and say nothing
+  if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {  // auto would fall back silently
     const std::string obstacle = exchange::why_no_nccl(communicator, of_case.memory());
     REQUIRE(obstacle.empty(), "{}", obstacle);
   }
-#endif
   return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(), communicator.size() == 1 ? "" : "s",
                      hosts, hosts == 1 ? "" : "s", time_rounds(settings, of_case, message_bytes),
                      quantity_text(static_cast<double>(free), kSizes));

@@ -22,6 +22,7 @@
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/training.h"
 #include "kernels/base/partial_file.h"
+#include "kernels/products/dnnl_version.h"
 #include "partitions/data_warnings.h"
 
 namespace skewbench::train {
@@ -228,6 +229,8 @@ class TrainingRun {
     description.case_string = settings_.case_string;
     description.config.assign(settings_.options.all().begin(), settings_.options.all().end());
     description.environment = harness::describe_environment(cores_, command_line);
+    description.environment.emplace_back("onednn", dnnl_support::onednn_version());
+    description.environment.emplace_back("instruction_set", dnnl_support::instruction_set());
     description.environment.emplace_back("device", describe_device(training_.queue()));
     description.environment.emplace_back("exchange", exchange_.transport().name());
     description.environment.emplace_back("build", build_);

@@ -17,6 +17,7 @@
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/train_case.h"
 #include "kernels/base/names.h"
+#include "kernels/base/version.h"
 
 namespace skewbench::train {
 namespace {
@@ -120,6 +121,7 @@ class Parser {
     show_case_ = flag("--show-case", "print the case string of the options and stop");
     show_config_ = flag("--show-config", "print the case string, the hash of what the program was built from and every option, and stop");
     show_configs_ = flag("--show-configs", "the same for each line of the standard input, a command line with tabs between its words");
+    version_ = flag("--version", "print the version");
     help_ = flag("-h,--help", "print this help");
   }
 
@@ -138,6 +140,7 @@ class Parser {
                                            {help_, &line.help}})
       *is_given = option->count() > 0;
     if (line.help) line.help_text = app_.help();
+    if (version_->count() > 0) line.help = true, line.help_text = fmt::format("skewbench {}\n", kVersion);
     if (const auto strays = app_.remaining(); !strays.empty()) fail_stray(app_, strays.front(), argc, argv);
     for (const CLI::Option* option : app_.get_options()) {
       REQUIRE(option->count() <= 1, "{} is given {} times: {}", option->get_name(), option->count(), fmt::join(option->results(), ", "));
@@ -183,7 +186,7 @@ class Parser {
   CLI::App app_{"Trains one case with decentralized workers and writes its result file.", "train"};
   std::map<std::string, const CLI::Option*> of_case_;
   const CLI::Option *data_, *patience_, *checkpoint_every_, *if_changed_, *out_, *variant_, *case_string_, *preflight_, *threads_, *list_,
-      *show_case_, *show_config_, *show_configs_, *help_;
+      *show_case_, *show_config_, *show_configs_, *version_, *help_;
 };
 
 /// An answer a line, each with an empty line at its end: that of print_config(), or `error` and what is wrong with that command line.

@@ -10,7 +10,7 @@
 #include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/cuda_mpi_test_main.h"
-#include "kernels/device/cudnn.h"
+#include "kernels/device/device.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::train {

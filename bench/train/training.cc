@@ -1,7 +1,7 @@
 #include "bench/train/training.h"
 
 #include "bench/train/tasks/make_task.h"
-#include "kernels/device/cudnn.h"
+#include "kernels/device/device.h"
 
 namespace skewbench::train {
 namespace {

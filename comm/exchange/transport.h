@@ -90,6 +90,9 @@ std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::s
 /// A multiple of 64; tests lower it, on all ranks alike.
 int64_t& piece_bytes();
 
+/// Whether the program is linked with NCCL.
+bool has_nccl();
+
 /// Why NCCL cannot connect these ranks, in a sentence; empty if it can. Collective, the same answer everywhere.
 std::string why_no_nccl(const Communicator& communicator, Memory memory);
 

@@ -2,33 +2,17 @@
 // messages travel. Events order the two streams; the host waits for neither.
 #include "comm/exchange/transport.h"
 
+#include <cuda_runtime_api.h>
+#include <nccl.h>
 #include <unistd.h>
 
 #include <array>
 #include <cstring>
-
-#include "kernels/device/queue.h"
-
-#ifndef SKEWBENCH_NCCL
-
-namespace skewbench::exchange {
-
-std::string why_no_nccl(const Communicator&, Memory) { return "this program was built without NCCL: there was no nccl.h"; }
-std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory) {
-  fail("{}", why_no_nccl(communicator, memory));
-}
-
-}  // namespace skewbench::exchange
-
-#else
-
-#include <cuda_runtime_api.h>
-#include <nccl.h>
-
 #include <exception>
 #include <utility>
 
 #include "kernels/device/cuda_check.h"
+#include "kernels/device/queue.h"
 
 namespace skewbench::exchange {
 
@@ -125,6 +109,8 @@ std::string name_of_gpu() {
 
 }  // namespace
 
+bool has_nccl() { return true; }
+
 std::string why_no_nccl(const Communicator& communicator, Memory memory) {
   if (!memory.on_device()) return "NCCL moves device memory: --exchange nccl wants --device cuda";
   constexpr int kLength = 320;
@@ -142,5 +128,3 @@ std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator,
 }
 
 }  // namespace skewbench::exchange
-
-#endif

@@ -10,6 +10,7 @@
 #include "comm/topology/plan_table.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
+#include "kernels/base/version.h"
 
 namespace {
 
@@ -71,6 +72,7 @@ void run(const std::string& name, int workers, const std::string& weights, bool 
 
 int main(int argc, char** argv) {
   CLI::App app("Prints edges, degrees, diameter, spectral gap and period of a topology.");
+  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   std::string name;
   Wishes wishes;
   bool with_edges = false, with_list = false, with_all = false;

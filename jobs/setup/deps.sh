@@ -1,26 +1,32 @@
 #!/usr/bin/env bash
-# Builds the libraries without root: deps.sh PREFIX BUILD
+# Builds the libraries without root: deps.sh DEPS
 #
-# fmt, CLI11, GoogleTest, Google Benchmark, zlib, libpng, libjpeg-turbo, HDF5 and oneDNN, as pinned in sources.txt, become static
-# libraries, headers and .pc files in PREFIX, and Fashion-MNIST comes to PREFIX/share/datasets. Needs a C and a C++ compiler, make, tar,
-# and curl or wget; oneDNN and libjpeg-turbo cmake, too, which pip brings where it is missing.
+# The libraries that sources.txt pins become static libraries and headers in DEPS. Fashion-MNIST goes to DEPS/share/datasets.
+# Needs a C and a C++ compiler, make, tar, and curl or wget. oneDNN needs cmake, which pip installs where it is missing.
 #
 # Environment: CXX; MIRROR (of Debian, instead of its own address) or TARBALLS (a folder with the files, where there is no
 # internet); ONLY (names from sources.txt: where a module brings oneDNN, its minutes of compiling are spared).
 set -euo pipefail
 
-prefix=${1:?"usage: deps.sh PREFIX BUILD"}
-build=${2:?"usage: deps.sh PREFIX BUILD"}
+deps=${1:?"usage: deps.sh DEPS"}
 here=$(cd "$(dirname "$0")" && pwd)
 cxx=${CXX:-g++}
 tarballs=${TARBALLS:-}
 mirror=${MIRROR:-https://deb.debian.org/debian}
-mkdir -p "$prefix"/{include,lib/pkgconfig} "$build/deps"
-prefix=$(cd "$prefix" && pwd)
-work=$(cd "$build/deps" && pwd)
 
 say() { printf 'deps: %s\n' "$*"; }
 stop() { printf 'deps: %s\n' "$*" >&2; exit 1; }
+
+names=$(awk '!/^#/ {printf " %s", $1}' "$here/sources.txt")
+for name in ${ONLY:-}; do [[ "$names " = *" $name "* ]] || stop "ONLY names '$name', but the libraries are:$names"; done
+mkdir -p "$deps"/{include,lib}
+deps=$(cd "$deps" && pwd)
+# Configure scripts fail on paths with blanks. So they run in a temporary folder and install through a link.
+[[ ${TMPDIR:-} != *" "* ]] || unset TMPDIR
+work=$(mktemp -d)
+prefix=$work/prefix
+ln -s "$deps" "$prefix"
+trap 'rm -rf "$work"' EXIT
 
 # fetch FILE PATH SHA256: FILE in $work, with this checksum, or stop.
 fetch() {
@@ -28,19 +34,17 @@ fetch() {
   if [ -n "$tarballs" ]; then
     [ -r "$tarballs/$1" ] || stop "$tarballs has no $1; Debian mirrors have it as $2"
     cp "$tarballs/$1" "$file"
-  elif [ ! -e "$file" ]; then
+  else
     if command -v curl >/dev/null; then
-      curl -fsSL --retry 2 -o "$file.part" "${mirror%/}/$2"
+      curl -fsSL --retry 2 -o "$file" "${mirror%/}/$2"
     elif command -v wget >/dev/null; then
-      wget -q -O "$file.part" "${mirror%/}/$2"
+      wget -q -O "$file" "${mirror%/}/$2"
     else
       stop "neither curl nor wget is here; get $2 of a Debian mirror elsewhere and give TARBALLS=DIR"
     fi || stop "${mirror%/}/$2 cannot be downloaded; get it elsewhere and give TARBALLS=DIR"
-    mv "$file.part" "$file"
   fi
   sum=$(sha256sum <"$file")
   if [ "${sum%% *}" != "$3" ]; then
-    rm -f "$file"
     stop "$1 has the SHA-256 ${sum%% *}, not the pinned $3"
   fi
 }
@@ -64,21 +68,13 @@ archive() {
   ar rcs "$prefix/lib/lib$name.a" "${objects[@]}"
 }
 
-# describe NAME VERSION LIBS: the .pc file.
-describe() {
-  printf 'prefix=%s\nName: %s\nDescription: %s\nVersion: %s\nCflags: -I${prefix}/include\nLibs: -L${prefix}/lib %s\n' \
-    "$prefix" "$1" "$1" "$2" "$3" >"$prefix/lib/pkgconfig/$1.pc"
-}
-
 build_fmt() {
   cp -r include/fmt "$prefix/include/"
   flags=-Iinclude archive fmt src/format.cc src/os.cc
-  describe fmt "$1" -lfmt
 }
 
 build_cli11() {
   cp -r include/CLI "$prefix/include/"
-  describe CLI11 "$1" ""
 }
 
 build_gtest() {
@@ -86,8 +82,6 @@ build_gtest() {
   cp -r include/gtest "$prefix/include/"
   flags="-Iinclude -I." archive gtest src/gtest-all.cc
   flags="-Iinclude -I." archive gtest_main src/gtest_main.cc
-  describe gtest "$1" "-lgtest -lpthread"
-  describe gtest_main "$1" "-lgtest_main -lgtest -lpthread"
 }
 
 build_benchmark() {
@@ -95,25 +89,11 @@ build_benchmark() {
   local sources=() source
   for source in src/*.cc; do [ "$source" = src/benchmark_main.cc ] || sources+=("$source"); done
   flags="-Iinclude -Isrc -DNDEBUG -DHAVE_STD_REGEX -DHAVE_STEADY_CLOCK" archive benchmark "${sources[@]}"
-  describe benchmark "$1" "-lbenchmark -lpthread"
 }
 
 build_zlib() {
-  CFLAGS="-O2 -fPIC" ./configure --static --prefix="$prefix" >configure.log  # writes its own .pc file
+  CFLAGS="-O2 -fPIC" ./configure --static --prefix="$prefix" >configure.log
   make libz.a install >make.log 2>&1
-}
-
-build_png() {
-  CPPFLAGS="-I$prefix/include" LDFLAGS="-L$prefix/lib" ./configure --prefix="$prefix" --disable-shared --with-pic >configure.log 2>&1
-  make -j"$(nproc)" install >make.log 2>&1
-}
-
-# Its assembler code needs nasm; without it images are decoded at a third of the speed.
-build_jpeg() {
-  find_cmake
-  "$cmake" -S . -B build -DCMAKE_BUILD_TYPE=Release -DCMAKE_INSTALL_PREFIX="$prefix" -DCMAKE_INSTALL_LIBDIR="$prefix/lib" \
-    -DENABLE_SHARED=OFF -DCMAKE_POSITION_INDEPENDENT_CODE=ON >configure.log 2>&1
-  "$cmake" --build build --target install -j"$(nproc)" >make.log 2>&1
 }
 
 # The C library alone, for programs of one process. h5py's compressed images need zlib.
@@ -121,7 +101,6 @@ build_hdf5() {
   ./configure --prefix="$prefix" --with-zlib="$prefix" --disable-shared --with-pic --disable-hl --disable-tests --disable-tools \
     --enable-build-mode=production >configure.log 2>&1
   make -C src -j"$(nproc)" install >make.log 2>&1
-  describe hdf5 "$1" "-lhdf5 -lz -ldl -lm"
 }
 
 find_cmake() {
@@ -149,16 +128,16 @@ build_fashion_mnist() {
 }
 
 # Not `build_... || stop`: the shell ignores -e on the left of ||.
-trap 'stop "$name $version does not build in $work/$name"' ERR
+trap 'trap - EXIT; stop "$name $version does not build; the logs are in $work/$name"' ERR
 while read -r name version sum path; do
   [[ " ${ONLY:-$name} " = *" $name "* ]] || continue
   file=${path##*/}
   fetch "$file" "$path" "$sum"
-  rm -rf "${work:?}/$name"
   mkdir "$work/$name"
   unpack "$work/$file" "$work/$name" || stop "$file cannot be unpacked; are xz and bzip2 there?"
-  (cd "$work/$name"/*/; "build_$name" "$version")
+  (cd "$work/$name"/*/; "build_$name")
   say "✓ $name $version"
 done < <(grep -v '^#' "$here/sources.txt")
 trap - ERR
-[ "$prefix" = "$PWD/.deps" ] && say "done; every make here finds them" || say "done; now give PREFIX=$prefix to every make"
+rm -rf "$deps/lib/pkgconfig/zlib.pc"  # names the link
+[ "$deps" -ef .deps ] && say "done; every make here finds them" || say "done; now give DEPS=$(printf %q "$deps") to every make"

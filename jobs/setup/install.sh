@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Makes a machine ready to build and run: install.sh BUILD
+# Makes a machine ready to build and run: install.sh BUILD [NAME...]
 #
-# Looks for every part by compiling or linking something tiny with it, never by asking a package manager. What is
-# missing is installed with apt (as root or through sudo without a password); elsewhere it prints what to install or
-# load, and stops. Then it makes the Python environment BUILD/venv from analysis/requirements.txt.
+# Each part is probed by building and starting a tiny program. Missing parts are installed with apt, as root or through sudo without a
+# password. Elsewhere the script says how to get them, and stops. Then it makes the Python environment BUILD/venv from
+# analysis/requirements.txt and each jobs/setup/NAME.txt. It prints nothing when there is nothing to do.
 #
-# Environment: CXX, MPICXX (mpicxx.mpich asks for MPICH), PREFIX (libraries of `make deps`), DATA (folder with the
-# Fashion-MNIST files, default Debian's), PYTHON3 (the Python to use), CI (true: as root with apt, Slurm's daemons, too).
+# Environment: CXX, MPICXX, NVCC, DEPS, DATA, PYTHON3, PIP and CI as in README.md. OPTIONAL lists the parts that the caller can do
+# without; `tools` stands for what only tests use, `all_but_python` for all others.
 set -uo pipefail
 
 build=${1:?"usage: install.sh BUILD"}
@@ -14,26 +14,36 @@ here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 cxx=${CXX:-g++}
 mpicxx=${MPICXX:-mpicxx}
-prefix=${PREFIX:-}
-data=${DATA:-/usr/share/datasets/fashion-mnist}
+deps=${DEPS:-}
+data=/usr/share/datasets/fashion-mnist
+[ ! -d "$deps/share/datasets/fashion-mnist" ] || data=$deps/share/datasets/fashion-mnist
 log=$build/setup.log
 requirements=$root/analysis/requirements.txt
 mkdir -p "$build" || exit 1
+export LC_ALL=C.UTF-8  # messages of compilers and of apt are searched below
+python_path=${PYTHONPATH:-}
+unset PYTHONPATH PYTHONHOME PIP_TARGET PIP_PREFIX  # pip would count the packages there, or install there
+export PIP_USER=0
 
 say() { printf 'setup: %s\n' "$*"; }
 stop() { printf 'setup: %s\n' "$*" >&2; exit 1; }
+is_optional() { [[ " ${OPTIONAL:-} " = *" $1 "* || (${OPTIONAL:-} = all_but_python && $1 != python) ]]; }
 
+[ -z "$deps" ] || [ -d "$deps" ] || stop "DEPS=$deps is not a folder; 'make deps' with the same DEPS makes it"
 case $mpicxx in
   *mpich*) mpi=mpich ;;
   *) mpi=mpi ;;
 esac
-parts="compiler $mpi hdf5 onednn gtest benchmark cli11 fmt zlib jpeg png fashion_mnist python"
+[[ $($cxx --version 2>/dev/null) = *clang* ]] && compiler=clang || compiler=compiler
+parts="$compiler $mpi hdf5 onednn gtest benchmark cli11 fmt zlib python"
+[ -n "${DATA:-}" ] || parts+=" fashion_mnist"  # DATA may hold any data set
+[ "${OPTIONAL:-}" != all_but_python ] || parts=python
 # Tests start its daemons, which only root can. Nobody wants them on a laptop.
-[ "${CI:-}" != true ] || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null || parts+=" slurm"
+[ "${CI:-}" != true ] || is_optional tools || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null || parts+=" slurm"
 
 label() {
   case $1 in
-    compiler) echo "C++20 compiler ($cxx)" ;;
+    compiler|clang) echo "C++20 compiler with OpenMP ($cxx)" ;;
     mpi|mpich) echo "MPI ($mpicxx)" ;;
     hdf5) echo HDF5 ;;
     onednn) echo oneDNN ;;
@@ -42,9 +52,7 @@ label() {
     cli11) echo CLI11 ;;
     fmt) echo fmt ;;
     zlib) echo zlib ;;
-    jpeg) echo libjpeg-turbo ;;
-    png) echo libpng ;;
-    fashion_mnist) echo "Fashion-MNIST in $data" ;;
+    fashion_mnist) echo Fashion-MNIST ;;
     python) echo "Python 3.9 or later with venv" ;;
     slurm) echo "Slurm's daemons" ;;
   esac
@@ -52,16 +60,15 @@ label() {
 
 packages() { awk -v part="$1" '$1 == part {$1 = ""; print substr($0, 2)}' "$here/packages.debian"; }
 
-# links COMPILER HEADER [FLAG...]: a program that includes nothing but asks for HEADER compiles and links.
+# links COMPILER HEADER [FLAG...]: HEADER exists, and a program with these flags links and starts.
 links() {
   local compiler=$1 header=$2
   shift 2
+  command -v "${compiler%% *}" >/dev/null || { echo "not found"; return 1; }
   printf '#if !__has_include(<%s>)\n#error the header %s is missing\n#endif\nint main() {}\n' "$header" "$header" |
-    $compiler -std=c++20 ${prefix:+-I"$prefix/include" -L"$prefix/lib"} -x c++ - -o "$build/probe" "$@" 2>&1
+    $compiler -std=c++20 ${deps:+-I"$deps/include" -L"$deps/lib" -Wl,-rpath,"$deps/lib"} -x c++ - -o "$build/probe$$" \
+      -Wl,--no-as-needed "$@" 2>&1 && "$build/probe$$" 2>&1
 }
-
-# The same question the Makefile asks: pkg-config where it knows HDF5, the compiler's own paths elsewhere.
-hdf5_flags() { pkg-config --cflags --libs hdf5 2>/dev/null || echo -lhdf5; }
 
 find_python() {
   local candidate
@@ -78,19 +85,17 @@ find_python() {
 # probe PART: succeeds if PART is there; otherwise prints why it is not.
 probe() {
   case $1 in
-    compiler) links "$cxx" span ;;
+    compiler|clang) links "$cxx" span -fopenmp ;;
     mpi|mpich) links "$mpicxx" mpi.h && launcher ;;
-    hdf5) links "$cxx" hdf5.h $(hdf5_flags) ;;
+    hdf5) eval 'links "$cxx" hdf5.h' "$("$here/hdf5_flags.sh" --cflags) $("$here/hdf5_flags.sh" --libs)" ;;
     onednn) links "$cxx" oneapi/dnnl/dnnl.hpp -ldnnl ;;
     gtest) links "$cxx" gtest/gtest.h -lgtest -lgtest_main -lpthread ;;
     benchmark) links "$cxx" benchmark/benchmark.h -lbenchmark -lpthread ;;
     cli11) links "$cxx" CLI/CLI.hpp ;;
     fmt) links "$cxx" fmt/format.h -lfmt ;;
     zlib) links "$cxx" zlib.h -lz ;;
-    jpeg) links "$cxx" turbojpeg.h -lturbojpeg ;;
-    png) links "$cxx" png.h -lpng -lz ;;
     fashion_mnist) images ;;
-    python) find_python ;;
+    python) [ "${PIP:-}" = no ] || find_python ;;
     slurm) daemons ;;
   esac
 }
@@ -114,33 +119,23 @@ daemons() {
 images() {
   local name
   for name in {train,t10k}-{images-idx3,labels-idx1}-ubyte; do
-    [ -r "$data/$name.gz" ] || [ -r "$data/$name" ] || { echo "$data/$name.gz is missing"; return 1; }
+    [ -r "$data/$name.gz" ] || [ -r "$data/$name" ] || { echo "not found in $data"; return 1; }
   done
 }
 
-# look: sets `missing` to the parts that are not there, and prints the list.
+# Sets `missing` to the parts that are not there, with `reasons`. Fails if one of them is needed.
 look() {
-  local part why there=()
+  local part why status=0
   missing=()
   for part in $parts; do
-    if why=$(probe "$part"); then
-      there+=("$(label "$part")")
-    else
-      missing+=("$part")
-      why=$(grep -m1 -i -E 'error|missing|not found|cannot|no ' <<<"$why" || head -n1 <<<"$why")
-      reasons[$part]=${why##*error }
-    fi
+    why=$(probe "$part") && continue
+    missing+=("$part")
+    why=$(grep -m1 -i -E 'error|missing|not found|cannot|no ' <<<"$why" || head -n1 <<<"$why")
+    reasons[$part]=${why##*error }
+    is_optional "$part" || status=1
   done
-  rm -f "$build/probe"
-  [ ${#there[@]} -eq 0 ] || printf 'setup: ✓ %s\n' "$(join "${there[@]}")"
-  for part in ${missing[@]+"${missing[@]}"}; do printf 'setup: ✗ %s: %s\n' "$(label "$part")" "${reasons[$part]}"; done
-}
-
-join() {
-  local text=$1
-  shift
-  for item; do text+=", $item"; done
-  echo "$text"
+  rm -f "$build/probe$$"
+  return $status
 }
 
 not_installed() {
@@ -150,71 +145,61 @@ not_installed() {
   done
 }
 
-# What somebody without root can do about `missing`.
-explain() {
-  printf 'setup: these parts are missing and cannot be installed from here (%s).\n' "$1"
-  printf '  On Debian or Ubuntu, as root:  apt-get install -y --no-install-recommends %s\n' "$wanted"
-  printf '  On a cluster, load the modules of compiler, MPI and Python 3.9 or later, for example  module load gcc openmpi python\n'
-  printf '  All else comes without root:  make deps\n'
-}
+# give_up WHY: says what is missing and how to get it, with and without root, and stops.
+give_up() {
+  local part names="" libraries="" modules=""
+  say "$1. Missing:"
+  for part in "${missing[@]}"; do
+    printf '  %s: %s\n' "$(label "$part")" "${reasons[$part]}"
+    names+=" $(packages "$part")"
+    if grep -q "^$part " "$here/sources.txt"; then libraries+=" $part"; else modules=yes; fi
+  done
+  [ -z "${CONDA_PREFIX:-}" ] || echo "The conda environment $CONDA_PREFIX is active and may hide them: try 'conda deactivate'."
+  printf 'With root, on Debian or Ubuntu:\n  sudo apt-get install%s\nWithout root:\n' "$names"
+  [ -z "$modules" ] || echo "  module load gcc openmpi python   # as your cluster names them"
+  [ -z "$libraries" ] || echo "  make deps ONLY='${libraries# }'${deps:+ DEPS='$deps'}"
+  echo "Then repeat your command."
+  exit 1
+} >&2
 
 install_missing() {
-  local part become="" problem
-  wanted=""
-  for part in "${missing[@]}"; do wanted+=" $(packages "$part")"; done
-  wanted=$(echo $wanted)
-  if ! command -v apt-get >/dev/null; then
-    explain "no apt-get" >&2
-    exit 1
-  fi
-  if [ "$(id -u)" != 0 ]; then
-    become="sudo -n"
-    if ! sudo -n true 2>/dev/null; then
-      explain "not root, and no sudo without a password" >&2
-      exit 1
-    fi
-  fi
-  wanted=$(echo $(not_installed $wanted))
+  local part wanted become="" apt="apt-get -o DPkg::Lock::Timeout=300"
+  command -v apt-get >/dev/null || give_up "there is no apt-get to install packages"
+  wanted=$(echo $(for part in "${missing[@]}"; do not_installed $(packages "$part"); done))
   if [ -n "$wanted" ]; then
-    say "installing $wanted (a minute or two; log: $log)"
-    # A failing update may come from one foreign source only, so the install decides.
-    $become apt-get -o DPkg::Lock::Timeout=300 update >"$log" 2>&1
-    if ! $become env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y \
-         --no-install-recommends $wanted >>"$log" 2>&1; then
-      problem=$(grep -E '^(E|Err)' "$log" | tail -n1)
-      stop "apt-get could not install $wanted: ${problem:-see $log} (is the network there?)"
-    fi
+    [ "$(id -u)" = 0 ] || become="sudo -n"
+    $become true 2>/dev/null || give_up "installing packages needs root, or sudo without a password"
+    say "installing $wanted (log: $log)" | fold -s
+    $become $apt update >"$log" 2>&1  # may fail for one foreign source only, so the installation decides
+    $become env DEBIAN_FRONTEND=noninteractive $apt install -y --no-install-recommends $wanted >>"$log" 2>&1 ||
+      give_up "apt-get failed: $(grep -E '^(E|Err)' "$log" | tail -n1) (log: $log)"
   fi
-  look
-  for part in ${missing[@]+"${missing[@]}"}; do
-    say "$(label "$part") does not work although $(packages "$part") is installed: ${reasons[$part]}" >&2
-  done
-  [ ${#missing[@]} -eq 0 ] || exit 1
+  look || give_up "some packages are installed but do not work"
+}
+
+# add FILE: installs the packages that FILE pins. A copy of FILE in the environment marks them as complete.
+add() {
+  local stamp=$build/venv/$(basename "$1" .txt)
+  [ "${PIP:-}" != no ] && ! cmp -s "$1" "$stamp" || return 0
+  say "installing ${1#"$root"/} into $build/venv"
+  "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input --no-compile --prefer-binary -r "$1" >>"$log" 2>&1 ||
+    stop "pip failed: $(grep -E '^ERROR' "$log" | tail -n1) (log: $log); without a network, PIP=no uses the packages of PYTHON3=PATH"
+  cp "$1" "$stamp"
 }
 
 make_environment() {
-  local python stamp=$build/venv/requirements
-  python=$(find_python) || stop "$python"
-  cmp -s "$requirements" "$stamp" && "$build/venv/bin/python" -c '' 2>/dev/null && return
-  say "making the Python environment $build/venv (log: $log)"
-  rm -rf "$build/venv"
-  "$python" -m venv "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
-  if ! "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input --prefer-binary \
-       -r "$requirements" >>"$log" 2>&1; then
-    stop "pip could not install analysis/requirements.txt: $(grep -E '^ERROR' "$log" | tail -n1) (is the network there? log: $log)"
+  local python
+  if [ "${PIP:-}" = no ]; then  # the packages come from modules, conda or Spack
+    python=$(command -v "${PYTHON3:-python3}") || stop "there is no ${PYTHON3:-python3}"
+    PYTHONPATH=$python_path "$python" -c 'import numpy, h5py, matplotlib, PIL' 2>>"$log" || stop "$python: $(tail -n1 "$log")"
+    rm -rf "$build/venv" && mkdir -p "$build/venv/bin"
+    printf '#!/usr/bin/env bash\nPYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}%q exec %q "$@"\n' "$python_path" "$python" >"$build/venv/bin/python"
+    chmod +x "$build/venv/bin/python"
+  elif [ ! -e "$build/venv/requirements" ] || ! "$build/venv/bin/python" -c '' 2>/dev/null; then
+    python=$(find_python) || stop "$python"
+    "$python" -m venv --clear "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
   fi
-  cp "$requirements" "$stamp"  # last, so that an interrupted installation starts over
-}
-
-# add NAME: what jobs/setup/NAME.txt pins comes into the environment, too.
-add() {
-  local list=$here/$1.txt stamp=$build/venv/$1
-  ! cmp -s "$list" "$stamp" || return 0
-  say "adding $1 to $build/venv (log: $log)"
-  if ! "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input -r "$list" >>"$log" 2>&1; then
-    stop "pip could not install jobs/setup/$1.txt: $(grep -E '^ERROR' "$log" | tail -n1) (is the network there? log: $log)"
-  fi
-  cp "$list" "$stamp"
+  add "$requirements"
 }
 
 # Whether the toolkit of this nvcc has the binary tools that `make cuda-report` needs. Those of PyPI exist for Linux on x86-64 and Arm.
@@ -226,14 +211,10 @@ has_cuda_tools() {
 }
 
 declare -A reasons
-look
-[ ${#missing[@]} -eq 0 ] || install_missing
-if nvcc=$(command -v nvcc); then
-  say "✓ nvcc $("$nvcc" --version | sed -n 's/.*release \([0-9.]*\).*/\1/p')"
-else
-  say "✗ nvcc: CUDA kernels are not built, everything else is"
+look || install_missing
+(make_environment) || is_optional python || exit 1
+if ! is_optional tools; then
+  ! nvcc=$(command -v "${NVCC:-}") || has_cuda_tools "$nvcc" || add "$here/cuda_tools.txt"
+  [ "${CI:-}" != true ] || add "$here/reframe.txt"  # its test is skipped elsewhere, and says how to get it
 fi
-make_environment
-[ -z "$nvcc" ] || has_cuda_tools "$nvcc" || add cuda_tools
-[ "${CI:-}" != true ] || add reframe  # its test is skipped elsewhere, and says how to get it
-for name in "${@:2}"; do add "$name"; done
+for name in "${@:2}"; do add "$here/$name.txt"; done

@@ -118,6 +118,11 @@ device::Versions<Backward> backward_frozen_versions();
 /// a block may have on every GPU from sm_80 on.
 inline constexpr int64_t kMostSharedBytes = 96 * 1024;
 
+/// cuDNN's versions. The address is null in programs without cuDNN.
+SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardTraining> kCudnnTraining;
+SKEWBENCH_WEAK_ON_HOST extern const device::Version<ForwardInference> kCudnnInference;
+SKEWBENCH_WEAK_ON_HOST extern const device::Version<Backward> kCudnnBackward;
+
 SKEWBENCH_LAUNCHERS(launch, ForwardTraining);
 SKEWBENCH_LAUNCHERS(launch, ForwardInference);
 SKEWBENCH_LAUNCHERS(launch, Backward);

@@ -14,7 +14,7 @@ $(ON_CPU)/obj/%.ptx.cc: $(BUILD)/obj/%.cu.o $(PTX_TO_CPP)
 	mkdir -p $(@D)
 	$(PTX_TO_CPP) $(BUILD)/cuda/$*/$(notdir $*).ptx -o $@
 
-$(ON_CPU)/obj/%.ptx.o: $(ON_CPU)/obj/%.ptx.cc $(BUILD)/flags
+$(ON_CPU)/obj/%.ptx.o: $(ON_CPU)/obj/%.ptx.cc $(BUILD)/stamps/compile
 	$(say) PTX $*.cu
 	$(CXX) $(PTX_FLAGS) -MMD -MP -c $< -o $@
 
@@ -25,40 +25,40 @@ $(ON_CPU)/mutable/%.ptx.cc: $(BUILD)/obj/%.cu.o $(PTX_TO_CPP)
 	mkdir -p $(@D)
 	$(PTX_TO_CPP) --mutants $(BUILD)/cuda/$*/$(notdir $*).ptx -o $@
 
-$(ON_CPU)/mutable/%.ptx.o: $(ON_CPU)/mutable/%.ptx.cc $(BUILD)/flags
+$(ON_CPU)/mutable/%.ptx.o: $(ON_CPU)/mutable/%.ptx.cc $(BUILD)/stamps/compile
 	$(say) MUTABLE $*.cu
 	$(CXX) $(patsubst -O2,-O1,$(PTX_FLAGS)) -MMD -MP -c $< -o $@
 .SECONDARY:
 
 # The tool itself. The translator is linked without the kernels: it is needed to make them.
-TOOL_SOURCES := $(sort $(shell find $(TOOL) -name '*.cc'))
+TOOL_SOURCES := $(filter $(TOOL)/%.cc,$(FILES))
 TRANSLATOR   := $(BUILD)/lib/libptx.a
 $(TRANSLATOR): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/translator/%,$(TOOL_SOURCES))))
 $(CUDA_ON_CPU): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/machine/% $(TOOL)/runtime/% $(TOOL)/mutants/%,$(TOOL_SOURCES))))
 $(PTX_TO_CPP): $(call object,$(TOOL)/translator/ptx_to_cpp_main.cc) $(TRANSLATOR)
 	$(say) LINK $@
 	mkdir -p $(@D)
-	$(CXX) $^ $(SANITIZERS) $(PREFIX_LIB) -lfmt -o $@
+	$(CXX) $^ $(SANITIZERS) $(DEPS_LIB) -lfmt -o $@
 
 # Its tests, and what they run; the kernels never run on a GPU: PTX alone.
-TOOL_KERNELS := $(sort $(shell find $(TOOL)/tests -name '*.cu'))
+TOOL_KERNELS := $(filter $(TOOL)/tests/%.cu,$(FILES))
 $(call object,$(TOOL_KERNELS)): private ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80]'
 TOOL_TESTS      := $(filter-out %_cuda_test.cc,$(filter %_test.cc,$(TOOL_SOURCES)))
 TOOL_CUDA_TESTS := $(filter %_cuda_test.cc,$(TOOL_SOURCES))
 $(foreach test,$(TOOL_TESTS),$(eval $(BUILD)/tests/$(patsubst %.cc,%,$(test)): $(call object,$(test))))
 $(foreach test,$(TOOL_CUDA_TESTS),$(eval $(ON_CPU)/tests/$(patsubst %.cc,%,$(test)): $(call object,$(test) $(TOOL_KERNELS)) $(call translated,$(TOOL_KERNELS))))
 TOOL_TEST_PROGRAMS := $(patsubst %.cc,$(BUILD)/tests/%,$(TOOL_TESTS)) $(patsubst %.cc,$(ON_CPU)/tests/%,$(TOOL_CUDA_TESTS))
-$(TOOL_TEST_PROGRAMS): $(TRANSLATOR) $(call library,kernels) $(CUDA_ON_CPU)
+$(TOOL_TEST_PROGRAMS): $(call object,kernels/device/device_cuda.cc) $(TRANSLATOR) $(call library,kernels) $(CUDA_ON_CPU)
 	$(say) LINK $@
 	mkdir -p $(@D)
-	$(CXX) $(filter %.o,$^) $(filter %.a,$^) $(LIBS_of_tests) $(LIBS) -o $@
+	$(CXX) $(filter %.o,$^) $(filter %.a,$^) $(GTEST) $(LIBS) -o $@
 tests: $(TOOL_TEST_PROGRAMS)
 
 # A program of anybody's: its .cu files by the rules above, compiled again whenever it is asked for, since OPTIONS may have changed.
 CU_OBJECTS := $(call object,$(filter %.cu,$(abspath $(CU))))
 ON_CPU_PROGRAM := $(BUILD)/on_cpu/$(basename $(notdir $(firstword $(CU))))
 .PHONY: on-cpu compile-again
-on-cpu: ## any CUDA program for the CPU, as build/on_cpu/NAME: CU="NAME.cu more.cu more.cpp" OPTIONS="-Iinclude -lz"
+on-cpu: ## build any CUDA program for the CPU: CU="FILES", OPTIONS=
 	$(if $(CU),,$(error make on-cpu needs CU="FILE.cu ..."))
 	+$(PARALLEL_MAKE) $(ON_CPU_PROGRAM)
 ifneq ($(CU),)
@@ -67,7 +67,7 @@ $(CU_OBJECTS): private NVCC_FLAGS = -O3 -lineinfo -ccbin $(CXX) -MMD -MP $(OPTIO
 $(CU_OBJECTS): private ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80]'
 $(ON_CPU_PROGRAM): $(CU_OBJECTS) $(call translated,$(filter %.cu,$(abspath $(CU)))) $(filter-out %.cu,$(abspath $(CU))) $(CUDA_ON_CPU)
 	mkdir -p $(@D)
-	$(CXX) -O2 $(CUDA_INCLUDE) $(filter -I% -D% -std=%,$(OPTIONS)) $(filter-out compile-again,$^) $(filter -l% -L%,$(OPTIONS)) $(PREFIX_LIB) -lfmt -lpthread -o $@
+	$(CXX) -O2 $(CUDA_INCLUDE) $(filter -I% -D% -std=%,$(OPTIONS)) $(filter-out compile-again,$^) $(filter -l% -L%,$(OPTIONS)) $(DEPS_LIB) -lfmt -lpthread -o $@
 	$(say) PROGRAM $@
 endif
 
@@ -78,8 +78,6 @@ $(ON_CPU)/bin/speed: $(call object,$(TOOL)/tests/speed_main.cc $(TOOL)/tests/spe
 	mkdir -p $(@D)
 	$(CXX) $^ $(LIBS) -lpthread -o $@
 
-# Thin code as elsewhere, but without the headers compiled beforehand: the tool must build where GoogleTest is not.
-OF_THIN += $(filter %mutants_main.cc %_test.cc,$(TOOL_SOURCES))
-$(call object,$(filter-out $(TOOL)/machine/% $(OF_THIN),$(TOOL_SOURCES))): private OPTIMISE = $(THIN)
--include $(patsubst %.cc,$(BUILD)/obj/%.d,$(TOOL_SOURCES)) $(patsubst %.cu,$(BUILD)/obj/%.cu.d,$(TOOL_KERNELS))
--include $(patsubst %.cu,$(ON_CPU)/obj/%.ptx.d,$(CU_SOURCES) $(TOOL_KERNELS)) $(patsubst %.cu,$(ON_CPU)/mutable/%.ptx.d,$(CU_SOURCES))
+# Only the machine is worth optimising.
+THIN_CODE += $(filter-out $(TOOL)/machine/%,$(TOOL_SOURCES))
+$(call object,$(TOOL_TESTS) $(TOOL_CUDA_TESTS)): $(HEADERS_TESTS)

@@ -1,33 +1,15 @@
 // cuDNN for the vendor version of an operation: the thread's handle, checked calls, descriptors that own themselves.
 //
-// Included by *_cudnn.cc only, so that no header of an op needs cuDNN. Such a file exposes its versions as
-// `const device::Version<Arguments>* <direction>_vendor()`, number 0, idea "cudnn", null where cuDNN is not built in. cuDNN has
-// no stand-in on the CPU, so a vendor version's why_not() starts with why_no_cudnn().
+// Included by *_cudnn.cc only, so that no header of an op needs cuDNN. Such a file defines versions with number 0 and idea "cudnn".
+// cuDNN has no stand-in on the CPU, so their why_not() starts with why_no_cudnn().
 #pragma once
 
-#include <cstdint>
-#include <string>
-
-#include "kernels/device/device.h"
-
-namespace skewbench::device {
-
-#ifdef SKEWBENCH_CUDNN
-inline constexpr bool kHasCudnn = true;  ///< built in
-#else
-inline constexpr bool kHasCudnn = false;
-#endif
-
-/// Empty where cuDNN can be called; otherwise one sentence: not built in, no device, kernels that run on the CPU, a cuDNN
-/// that does not start. Answered once per process.
-std::string why_no_cudnn();
-
-}  // namespace skewbench::device
-
-#ifdef SKEWBENCH_CUDNN
 #include <cudnn.h>
 
+#include <cstdint>
 #include <utility>
+
+#include "kernels/device/device.h"
 
 namespace skewbench::device {
 
@@ -71,4 +53,3 @@ using TensorDescriptor = Descriptor<cudnnTensorDescriptor_t, cudnnCreateTensorDe
 TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c);
 
 }  // namespace skewbench::device
-#endif

@@ -30,6 +30,13 @@ struct Properties {
 /// the toolkit, a device below sm_80).
 std::string why_unusable();
 
+/// Whether the program is linked with cuDNN.
+bool has_cudnn();
+
+/// Empty where cuDNN can be called; otherwise one sentence: not built in, no device, kernels that run on the CPU, a cuDNN
+/// that does not start. Answered once per process.
+std::string why_no_cudnn();
+
 /// Makes device `index % count` the calling thread's. Throws why_unusable().
 void select(int index);
 

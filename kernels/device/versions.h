@@ -16,20 +16,16 @@
 namespace skewbench::device {
 
 /// Declares the launchers of an operation: template <int version> void name(const Arguments&, void* workspace, Stream), which
-/// the .cu files define for each version. Without nvcc there are none, and no queue that could get so far.
-#if defined(SKEWBENCH_CUDA) || defined(__CUDACC__)
+/// the .cu files define for each version. The host's declaration is weak, so the same objects link with and without CUDA.
+/// Without CUDA the launchers are null, and no queue exists that could call them.
+#ifdef __CUDACC__
+#define SKEWBENCH_WEAK_ON_HOST
+#else
+#define SKEWBENCH_WEAK_ON_HOST [[gnu::weak]]
+#endif
 #define SKEWBENCH_LAUNCHERS(name, ...) \
   template <int version>               \
-  void name(const __VA_ARGS__&, void* workspace, device::Stream)
-#else
-[[noreturn]] void refuse_without_cuda();
-#define SKEWBENCH_LAUNCHERS(name, ...)                   \
-  template <int version>                                 \
-  void name(const __VA_ARGS__&, void*, device::Stream) { \
-    device::refuse_without_cuda();                       \
-  }                                                      \
-  static_assert(true, "a declaration, which wants its semicolon")
-#endif
+  SKEWBENCH_WEAK_ON_HOST void name(const __VA_ARGS__&, void* workspace, device::Stream)
 
 template <class Arguments>
 struct Version {

@@ -75,6 +75,9 @@ struct Backward {
 device::Versions<Forward> forward_versions();
 device::Versions<Backward> backward_versions();
 
+/// cuDNN's version. The address is null in programs without cuDNN.
+SKEWBENCH_WEAK_ON_HOST extern const device::Version<Forward> kCudnn;
+
 SKEWBENCH_LAUNCHERS(launch, Forward);
 SKEWBENCH_LAUNCHERS(launch, Backward);
 

@@ -1,12 +1,12 @@
 #include "kernels/products/convolution_cudnn.h"
 
-#ifdef SKEWBENCH_CUDNN
 #include <algorithm>
 #include <initializer_list>
 #include <map>
 #include <vector>
 
 #include "kernels/device/cuda_check.h"
+#include "kernels/device/cudnn.h"
 
 namespace skewbench::device {
 namespace {
@@ -183,14 +183,3 @@ void CudnnConvolution::launch(void* workspace, Stream stream) const {
 }
 
 }  // namespace skewbench::device
-
-#else
-
-namespace skewbench::device {
-
-std::string CudnnConvolution::why_not() const { return why_no_cudnn(); }
-int64_t CudnnConvolution::workspace_bytes() const { return 0; }
-void CudnnConvolution::launch(void*, Stream) const { fail("{}", why_no_cudnn()); }
-
-}  // namespace skewbench::device
-#endif

@@ -5,7 +5,7 @@
 #include <compare>
 
 #include "kernels/device/choice.h"
-#include "kernels/device/cudnn.h"
+#include "kernels/device/device.h"
 
 namespace skewbench::device {
 
@@ -14,7 +14,7 @@ struct ConvolutionShape {
   auto operator<=>(const ConvolutionShape&) const = default;
 };
 
-/// One direction with its arrays.
+/// One direction with its arrays. The functions are weak: they exist only where has_cudnn().
 struct CudnnConvolution {
   enum class Direction { forward, input_gradient, filter_gradient };
   Direction direction;
@@ -28,9 +28,9 @@ struct CudnnConvolution {
 
   /// Empty where cuDNN computes it: see why_no_cudnn(); or an array is not aligned to 16 bytes, sizes are beyond an int, there is no
   /// algorithm.
-  std::string why_not() const;
-  int64_t workspace_bytes() const;
-  void launch(void* workspace, Stream stream) const;
+  [[gnu::weak]] std::string why_not() const;
+  [[gnu::weak]] int64_t workspace_bytes() const;
+  [[gnu::weak]] void launch(void* workspace, Stream stream) const;
 };
 
 /// The vendor's version, number 0, of an operation; null where cuDNN is not built in. `general`: what any version refuses.
@@ -40,7 +40,7 @@ const Version<Arguments>* cudnn_version() {
       0, "cudnn", [](const Arguments& a) { return first_of(why_no_cudnn(), general(a), [&] { return by_cudnn(a).why_not(); }); },
       [](const Arguments& a) { return by_cudnn(a).workspace_bytes(); },
       [](const Arguments& a, void* workspace, Stream stream) { by_cudnn(a).launch(workspace, stream); }};
-  return kHasCudnn ? &version : nullptr;
+  return has_cudnn() ? &version : nullptr;
 }
 
 }  // namespace skewbench::device

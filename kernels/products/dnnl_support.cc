@@ -1,10 +1,30 @@
 #include "kernels/products/dnnl_support.h"
 
 #include "kernels/base/aligned.h"
+#include "kernels/products/dnnl_version.h"
 
 #include <omp.h>
 
 namespace skewbench::dnnl_support {
+
+std::string onednn_version() {
+  const dnnl_version_t* version = dnnl_version();
+  return fmt::format("{}.{}.{}", version->major, version->minor, version->patch);
+}
+
+std::string instruction_set() {
+  switch (const dnnl_cpu_isa_t isa = dnnl_get_effective_cpu_isa()) {
+    case dnnl_cpu_isa_sse41: return "SSE4.1";
+    case dnnl_cpu_isa_avx: return "AVX";
+    case dnnl_cpu_isa_avx2: return "AVX2";
+    case dnnl_cpu_isa_avx2_vnni: return "AVX2 with VNNI";
+    case dnnl_cpu_isa_avx512_core: return "AVX-512";
+    case dnnl_cpu_isa_avx512_core_vnni: return "AVX-512 with VNNI";
+    case dnnl_cpu_isa_avx512_core_bf16: return "AVX-512 with bf16";
+    case dnnl_cpu_isa_avx512_core_amx: return "AVX-512 with AMX";
+    default: return fmt::format("oneDNN's number {:#x}", static_cast<unsigned>(isa));
+  }
+}
 
 const dnnl::engine& engine() {
   thread_local const bool is_limited = (omp_set_num_threads(1), true);

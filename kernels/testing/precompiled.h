@@ -1,15 +1,5 @@
-// What tests and other sources of thin code include, compiled once before them all (see the Makefile): two seconds less for
-// each. Given to the compiler by -include; a source still names what it uses.
-#include <fmt/format.h>
+// Headers that nearly every test includes, precompiled once (jobs/setup/build.mk). Each test still includes what it uses.
 #include <gtest/gtest.h>
 
-#include <algorithm>
-#include <cmath>
-#include <functional>
-#include <map>
-#include <set>
-#include <span>
-#include <string>
-#include <vector>
-
+#include "kernels/base/precompiled.h"
 #include "kernels/testing/test_arrays.h"

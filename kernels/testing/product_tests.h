@@ -11,7 +11,7 @@
 #include <functional>
 #include <string_view>
 
-#include "kernels/device/cudnn.h"
+#include "kernels/device/device.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::product_tests {

@@ -25,6 +25,8 @@
 #include "bench/train/speed/speed.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/train_case.h"
+#include "kernels/base/version.h"
+#include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {
 namespace {
@@ -67,8 +69,8 @@ void print_header(const exchange::Communicator& communicator, int threads, bool&
   if (communicator.rank() != 0) return;
   std::map<std::string, std::string> known;
   for (const auto& [key, value] : harness::describe_environment(cores, "")) known[key] = value;
-  fmt::print("# {}, {}, oneDNN {}\n# ranks: {} of {}; cores: {}; {}oversubscribed\n", known["cpu"], known["instruction_set"],
-             known["onednn"], cores.ranks, threads == 1 ? "one thread" : fmt::format("{} threads", threads), cores.cores,
+  fmt::print("# {}, {}, oneDNN {}\n# ranks: {} of {}; cores: {}; {}oversubscribed\n", known["cpu"], dnnl_support::instruction_set(),
+             dnnl_support::onednn_version(), cores.ranks, threads == 1 ? "one thread" : fmt::format("{} threads", threads), cores.cores,
              cores.is_oversubscribed ? "" : "not ");
 }
 
@@ -127,6 +129,7 @@ int main(int argc, char** argv) {
   omp_set_num_threads(1);
   train::CommandLine line;
   CLI::App app("What training costs in time and memory, as shares of what a core can do", "bench_train");
+  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   train::describe(app, line);
   try {
     const exchange::MpiSession session(&argc, &argv);

@@ -1,6 +1,5 @@
 #include "kernels/device/cudnn.h"
 
-#ifdef SKEWBENCH_CUDNN
 #include <limits>
 #include <map>
 
@@ -32,6 +31,8 @@ std::string first_answer() {
 
 }  // namespace
 
+bool has_cudnn() { return true; }
+
 std::string why_no_cudnn() {
   static const std::string answer = first_answer();
   return answer;
@@ -59,15 +60,3 @@ TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c) {
 }
 
 }  // namespace skewbench::device
-
-#else
-
-namespace skewbench::device {
-
-std::string why_no_cudnn() {
-  const std::string reason = why_unusable();
-  return reason.empty() ? "skewbench was built without cuDNN" : reason;
-}
-
-}  // namespace skewbench::device
-#endif

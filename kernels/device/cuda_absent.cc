@@ -1,13 +1,12 @@
-// device.h where there is no nvcc: the device cannot be used, and says so before anything else is asked of it.
+// Fallback for device.h in programs that are linked without CUDA.
 #include "kernels/base/error.h"
 #include "kernels/device/device.h"
-#include "kernels/device/versions.h"
 
 namespace skewbench::device {
 
-std::string why_unusable() { return "this program was built without CUDA: there was no nvcc"; }
+std::string why_unusable() { return "this program was built without CUDA; 'make build' adds it where nvcc is installed"; }
 
-void refuse_without_cuda() { fail("{}", why_unusable()); }
+[[noreturn]] static void refuse_without_cuda() { fail("{}", why_unusable()); }
 
 void select(int) { refuse_without_cuda(); }
 Properties properties() { refuse_without_cuda(); }

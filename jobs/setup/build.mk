@@ -1,0 +1,223 @@
+# Rules that compile and link. Reading this file writes nothing.
+#
+# Sources are found, not listed. The end of a file's name decides its role:
+#   *_main.cc     a program, build/bin/<name without _main>
+#   *_test.cc     a test program; *_mpi_test.cc runs on the ranks that its "// ranks:" line names
+#   *_ref.cc      a reference in plain loops, built without -march
+#   *.cu, *_cuda.cc, *_cudnn.cc, *_nccl.cc   CUDA code (kernels/cuda.mk), linked ahead of the libraries
+#   *_absent.cc   a fallback, which the linker takes from its library only where that CUDA code is not linked
+#   any other     a part of its folder's library
+# CUDA is thus a choice at link time: all other objects are the same with and without it.
+
+# --- Flags ---
+
+# MPI's wrappers call the compiler that the user has named.
+ifeq ($(filter default,$(origin CXX))$(findstring mpi,$(notdir $(CXX))),)
+export OMPI_CXX  ?= $(CXX)
+export MPICH_CXX ?= $(CXX)
+endif
+IS_CLANG := $(findstring clang,$(shell $(CXX) --version 2>/dev/null))
+
+# SANITIZE=1: a finding ends the program. Open MPI leaks at start-up, so run with ASAN_OPTIONS=detect_leaks=0.
+SANITIZERS := $(if $(SANITIZE),-fsanitize=address$(comma)undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
+
+# -Wno-psabi: functions that take vectors wider than a register are always inlined (kernels/base/lanes.h).
+WARNINGS := -Wall -Wextra -Wshadow -Wno-array-bounds -Wno-psabi $(if $(call is_on,$(WERROR)),-Werror) \
+  $(if $(IS_CLANG),-Wno-pass-failed -Wno-unknown-pragmas -Wno-unused-private-field,-Winvalid-pch -Wno-stringop-overflow $(if $(SANITIZE),-Wno-maybe-uninitialized))
+
+hdf5_flags = $(shell DEPS=$(call quote,$(DEPS)) CXX='$(CXX)' jobs/setup/hdf5_flags.sh $(1))
+DEPS_LIB  := $(if $(DEPS),-L$(call quote,$(DEPS)/lib) -Wl$(comma)-rpath$(comma)$(call quote,$(DEPS)/lib))
+
+# Contraction is off: production code writes std::fma where it wants one, so a reference can equal it to the bit.
+COMMON    := -std=c++20 -g1 -pthread -ffp-contract=off -I. -DOMPI_SKIP_MPICXX -DMPICH_SKIP_MPICXX $(SANITIZERS) \
+  $(if $(DEPS),-isystem $(call quote,$(DEPS)/include)) $(call hdf5_flags,--cflags)
+COMPUTE   := $(if $(SANITIZE),-O1,-O3) -march=$(MARCH) -fno-math-errno -fno-trapping-math -fopenmp-simd -fopenmp
+REFERENCE := -O2
+# Tests, programs and tables spend their time in the libraries. -Og compiles twice as fast as -O3.
+THIN      := -Og -fopenmp
+LIBS      := $(SANITIZERS) $(DEPS_LIB) $(call hdf5_flags,--libs) -lz -lfmt -fopenmp -pthread
+
+# --- Libraries: their folders, and what their programs link ---
+
+# A source belongs to the first library that has its folder.
+LIBRARIES := bench_kernels bench_comm speed train harness comm partitions products kernels
+FOLDERS_bench_kernels := bench/kernels
+FOLDERS_bench_comm    := bench/comm
+FOLDERS_speed         := bench/train/speed
+FOLDERS_train         := bench/train
+FOLDERS_harness       := bench/harness
+FOLDERS_comm          := comm
+FOLDERS_partitions    := partitions
+FOLDERS_products      := kernels/conv2d kernels/linear kernels/products
+FOLDERS_kernels       := kernels
+
+USES_kernels       := kernels
+USES_products      := products kernels -ldnnl
+USES_partitions    := partitions kernels
+USES_comm          := comm kernels
+USES_harness       := harness $(USES_comm)
+USES_bench_comm    := bench_comm $(USES_harness)
+USES_train         := train harness comm partitions $(USES_products)
+USES_speed         := speed $(USES_train)
+USES_bench_kernels := bench_kernels $(USES_speed) -lbenchmark
+GTEST              := -lgtest_main -lgtest
+
+# --- Sources ---
+
+FILES      := $(sort $(shell find kernels comm partitions bench -name '.*' -prune -o -type f -print))
+SOURCES    := $(filter %.cc %.cu,$(filter-out kernels/cuda_on_cpu/%,$(FILES)))
+MAINS      := $(filter %_main.cc,$(SOURCES))
+CUDA_TESTS := $(filter %_cuda_test.cc %_cuda_mpi_test.cc,$(SOURCES))
+TESTS      := $(filter-out $(CUDA_TESTS),$(filter %_test.cc,$(SOURCES)))
+CUDA_CODE  := %.cu %_cuda.cc %_cudnn.cc %_nccl.cc %_on_mpi.cc
+ASKS_FIRST := kernels/base/processor.cc
+PARTS      := $(filter-out %_main.cc %_test.cc $(CUDA_CODE) $(ASKS_FIRST),$(SOURCES))
+THIN_CODE  := %_main.cc %_test.cc %_versions.cc %_absent.cc $(CUDA_CODE) $(filter-out %/peaks.cc,$(filter bench/kernels/%,$(PARTS)))
+
+HEADERS_COMPUTE := $(BUILD)/obj/kernels/base/precompiled.h.gch
+HEADERS_TESTS   := $(BUILD)/obj/kernels/testing/precompiled.h.gch
+
+object     = $(patsubst %.cu,$(BUILD)/obj/%.cu.o,$(patsubst %.cc,$(BUILD)/obj/%.o,$(1)))
+library    = $(patsubst %,$(BUILD)/lib/lib%.a,$(filter-out -l%,$(1)))
+library_of = $(firstword $(foreach name,$(LIBRARIES),$(if $(filter $(addsuffix /%,$(FOLDERS_$(name))),$(1)),$(name))))
+uses       = $(USES_$(call library_of,$(1)))
+# $(call of_libraries,NAMES,SOURCES): the sources that belong to these libraries.
+of_libraries = $(foreach source,$(2),$(if $(filter $(1),$(call library_of,$(source))),$(source)))
+
+# The command that compiles a source.
+compiler = $(if $(filter comm/% bench/%,$(1)),$(MPICXX),$(CXX))
+level    = $(if $(filter %_ref.cc,$(1)),REFERENCE,$(if $(filter $(THIN_CODE),$(1)),THIN,COMPUTE))
+compile  = $(call compiler,$(1)) $(COMMON) $(WARNINGS) $($(call level,$(1))) $(if $(filter $(NEEDS_TOOLKIT),$(1)),$(CUDA_INCLUDE))
+
+# $(eval $(call stamp,NAME,VARIABLE)): $(BUILD)/stamps/NAME changes whenever the variable's value does.
+.PHONY: always
+define stamp
+ifneq ($$(shell cat $(BUILD)/stamps/$(1) 2>/dev/null),$$(strip $$($(2))))
+$(BUILD)/stamps/$(1): always
+endif
+$(BUILD)/stamps/$(1):
+	mkdir -p $$(@D)
+	printf '%s\n' $$(call quote,$$(strip $$($(2)))) >$$@
+endef
+
+# $(eval $(call program,PATH,SOURCE[,cuda])): the prerequisites of a program. Algorithms register themselves by static objects, so their
+# library is linked whole.
+define program
+$(1): $(call object,$(2) $(ASKS_FIRST)) $(call library,$(call uses,$(2))) $(BUILD)/stamps/link
+$(1): $(if $(3),$(call object,$(call of_libraries,$(call uses,$(2)),$(CUDA_PARTS))) $(BUILD)/stamps/cuda)
+$(1): private MAIN := $(2)
+endef
+whole = $(patsubst %/libtrain.a,-Wl$(comma)--whole-archive %/libtrain.a -Wl$(comma)--no-whole-archive,$(1))
+# $(call link,LAST): the recipe of a program. LAST are libraries to link after the suite's own.
+define link
+$(say) LINK $@
+mkdir -p $(@D)
+$(call compiler,$(MAIN)) $(filter %.o,$^) $(call whole,$(call library,$(call uses,$(MAIN)))) $(1) \
+  $(filter -l%,$(call uses,$(MAIN))) $(if $(filter %_test.cc,$(MAIN)),$(GTEST)) $(LIBS) -o $@
+endef
+
+include kernels/cuda.mk
+
+# --- Objects ---
+
+# The checksum covers what `native` and $(MPICXX) stand for, which differs between machines and between modules.
+COMPILE_STAMP := $(CXX) $(MPICXX) $(COMMON) $(COMPUTE) $(REFERENCE) $(THIN) \
+  $(shell { $(CXX) -march=$(MARCH) -dM -E -x c++ /dev/null; $(MPICXX) -show; } 2>/dev/null | cksum)
+$(eval $(call stamp,compile,COMPILE_STAMP))
+$(eval $(call stamp,link,LIBS))
+$(eval $(call stamp,cuda,CUDA_LIBS))
+
+precompiled = $(addprefix -include ,$(basename $(filter %.gch,$^)))
+$(BUILD)/obj/%.o: %.cc $(BUILD)/stamps/compile
+	$(say) CXX $<
+	mkdir -p $(@D)
+	$(call compile,$<) $(precompiled) -MMD -MP -c $< -o $@
+$(call object,$(ASKS_FIRST)): private COMMON += -DBUILT_FOR='"$(MARCH)"'
+
+# Precompiled headers. A compiler that cannot use one reads the header beside it.
+$(BUILD)/obj/%.h.gch: %.h $(BUILD)/stamps/compile
+	$(say) HEADERS $<
+	mkdir -p $(@D)
+	echo '#include "$<"' >$(basename $@)
+	$(CXX) $(COMMON) $(if $(filter $(HEADERS_TESTS),$@),$(THIN),$(COMPUTE)) -MMD -MP -x c++-header -c $(basename $@) -o $@
+$(call object,$(TESTS) $(CUDA_TESTS)): $(HEADERS_TESTS)
+$(call object,$(filter-out %_ref.cc $(THIN_CODE),$(PARTS))): $(HEADERS_COMPUTE)
+
+# Unity builds: the sources of a unit are compiled together, so that their headers and templates are compiled once. File-local names
+# must differ within a unit. Compute kernels stay apart. UNITY=0 compiles every source alone.
+UNIT_FOLDERS := bench/train/% bench/comm/% bench/harness/% comm/% partitions/% kernels/base/% kernels/device/%
+unit_of = $(strip $(if $(filter %_absent.cc bench/train/speed/%,$(1)),, \
+  $(if $(filter %_ref.cc,$(1)),$(call library_of,$(1))_references, \
+  $(if $(filter %_versions.cc,$(1)),$(call library_of,$(1))_versions, \
+  $(if $(filter $(UNIT_FOLDERS),$(1)),$(subst /,_,$(patsubst %/,%,$(dir $(1)))))))))
+UNITS := $(if $(call is_on,$(UNITY)),$(sort $(foreach source,$(PARTS), \
+  $(foreach unit,$(call unit_of,$(source)),$(unit) $(eval UNIT_$(unit) += $(source))))))
+ALONE := $(filter-out $(foreach unit,$(UNITS),$(UNIT_$(unit))),$(PARTS))
+
+define unit_rules
+$(call stamp,$(1),UNIT_$(1))
+$(BUILD)/units/$(1).o: $(UNIT_$(1)) $(HEADERS_$(call level,$(UNIT_$(1))))
+$(call library,$(call library_of,$(UNIT_$(1)))): $(BUILD)/units/$(1).o
+endef
+$(foreach unit,$(UNITS),$(eval $(call unit_rules,$(unit))))
+$(BUILD)/units/%.o: $(BUILD)/stamps/% $(BUILD)/stamps/compile
+	$(say) CXX '$(if $(word 2,$(UNIT_$*)),$* ($(words $(UNIT_$*)) files),$(UNIT_$*))'
+	mkdir -p $(@D)
+	printf '#include "%s"\n' $(UNIT_$*) >$(@:.o=.cc)
+	$(call compile,$(UNIT_$*)) $(if $(IS_CLANG),,-Wno-subobject-linkage) $(precompiled) -MMD -MP -c $(@:.o=.cc) -o $@
+
+# The checksums of the driver's sources, by which a result knows its program (bench/train/results/build_hash.h).
+NOT_OF_DRIVER := kernels/cuda_on_cpu/% bench/train/speed/% %_main.cc %_cases.h %/variations.h %/short_run.h %/version.h %/precompiled.h \
+  bench/train/algorithms/formula% $(foreach path,$(FILES),$(if $(findstring test,$(path)),$(path)))
+DRIVER_SOURCES := bench/train/train_main.cc $(filter %.cc %.cu %.h, \
+  $(filter kernels/% comm/% partitions/% bench/train/% bench/harness/environment.%,$(filter-out $(NOT_OF_DRIVER),$(FILES))))
+$(BUILD)/obj/driver_sources.o: $(DRIVER_SOURCES)
+	mkdir -p $(@D)
+	{ echo 'extern const char driver_sources[]; const char driver_sources[] ='; sha256sum $^ | sed 's/.*/"&\\n"/'; echo ';'; } | \
+	  $(CXX) -x c++ -c - -o $@
+$(call library,train): $(BUILD)/obj/driver_sources.o
+
+-include $(shell find $(BUILD) -name venv -prune -o -name deps -prune -o -name '*.d' -type f -print 2>/dev/null)
+
+# --- Libraries and programs ---
+
+$(eval $(call stamp,members,ALONE))
+$(foreach source,$(ALONE),$(eval $(call library,$(call library_of,$(source))): $(call object,$(source))))
+$(BUILD)/lib/%.a: $(BUILD)/stamps/members
+	mkdir -p $(@D)
+	rm -f $@
+	ar rcs $@ $(filter %.o,$^)
+
+program_of     = $(patsubst %_main.cc,$(BUILD)/bin/%,$(notdir $(1)))
+PROGRAMS      := $(call program_of,$(MAINS))
+TEST_PROGRAMS := $(TESTS:%.cc=$(BUILD)/tests/%)
+$(foreach main,$(MAINS),$(eval $(call program,$(call program_of,$(main)),$(main),$(filter bench/%,$(main)))))
+$(foreach test,$(TESTS),$(eval $(call program,$(test:%.cc=$(BUILD)/tests/%),$(test))))
+$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS):
+	$(call link,$(if $(filter %/stamps/cuda,$^),$(CUDA_LIBS)))
+
+$(BUILD)/bin/prepare: partitions/prepare.sh
+	mkdir -p $(@D)
+	{ cat $<; echo "# $$(realpath --relative-to=$(BUILD) .)"; } >$@
+	chmod +x $@
+
+# Programs look for data sets in ../share/datasets.
+$(PROGRAMS): | $(if $(DEPS),$(BUILD)/share)
+$(BUILD)/share: always
+	mkdir -p $(@D)
+	ln -sfnT $(call quote,$(DEPS)/share) $@
+
+# --- The compilation database ---
+
+json = "$(subst ",\",$(subst \,\\,$(1)))"
+define database_entry
+printf '{"directory": %s, "file": "%s", "command": %s},\n' $(call quote,$(call json,$(CURDIR))) $(1) \
+  $(call quote,$(call json,$(patsubst $(MPICXX),$(CXX) $(2),$(call compile,$(1))) -c $(1))) >>$@
+
+endef
+database = $(foreach source,$(filter %.cc,$(FILES)),$(call database_entry,$(source),$(1)))
+compile_commands.json: always
+	echo '[' >$@
+	$(call database,$(filter -I%,$(shell $(MPICXX) -show 2>/dev/null)))
+	sed -i '$$s/,$$/\n]/' $@
+	$(say) WROTE $@
