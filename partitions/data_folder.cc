@@ -48,7 +48,8 @@ std::string folder_with_entries(const fs::path& folder, const std::string& set) 
   std::error_code error;
   if (const fs::directory_iterator probe(folder, error); error) return fmt::format("{} ({})", folder.string(), error.message());
   std::vector<std::string> names = visible_entries(folder);
-  std::ranges::stable_partition(names, [&](const auto& name) { return letters_and_digits(name).starts_with(letters_and_digits(set)); });
+  std::stable_partition(names.begin(), names.end(),
+                        [&](const auto& name) { return letters_and_digits(name).starts_with(letters_and_digits(set)); });
   if (names.size() > kShown) {
     names[kShown] = fmt::format("{} more", names.size() - kShown);
     names.resize(kShown + 1);

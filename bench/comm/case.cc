@@ -71,8 +71,8 @@ std::vector<Case> cases_of(const Axes& axes) {
                     operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, way, operation, parse_bytes(size)};
                 if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
               }
-  std::ranges::stable_partition(cases,
-                                [](const Case& each) { return each.operation != "all_reduce"; });  // rows of one place stand together
+  std::stable_partition(cases.begin(), cases.end(),
+                        [](const Case& each) { return each.operation != "all_reduce"; });  // rows of one place stand together
   return cases;
 }
 

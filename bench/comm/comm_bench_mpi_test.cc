@@ -82,7 +82,8 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
       {"element 7 is nan", [](float* x) { x[7] = NAN; }},
       {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // a piece at the wrong place
   for (const auto& [sentence, spoil] : spoils) {
-    const Row row = row_of("ring", "auto", "gossip", kBytes, [&](Workplace& place) { return std::make_unique<Spoilt>(place, spoil); });
+    const Row row =
+        row_of("ring", "auto", "gossip", kBytes, [&how = spoil](Workplace& place) { return std::make_unique<Spoilt>(place, how); });
     EXPECT_EQ(row.verdict, "INCORRECT");
     EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(sentence)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {

@@ -148,7 +148,7 @@ class Run {
   }
   void train_on(const Batch& batch, int worker, const T* parameters, T* gradient) {
     const Timed timed(meter().seconds.compute);
-    task_.enqueue_gradient(parameters, batch, gradient, losses_under_way_.emplace_back(worker, step_, 0.0).loss);
+    task_.enqueue_gradient(parameters, batch, gradient, losses_under_way_.emplace_back(Loss{worker, step_, 0.0}).loss);
     clock().compute(worker, static_cast<double>(batch.count));
     if (!memory().on_device() || losses_under_way_.size() >= kMostLossesUnderWay) settle();
   }

@@ -103,7 +103,7 @@ class OfTopK : public TensorCodec {
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
     const Sparse problem = part(share_, t.count);
-    run(t.memory, Scatter{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false});
+    run(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false});
   }
 
  private:
@@ -121,7 +121,7 @@ class OfRandomK : public TensorCodec {
     run(t.memory, Gather{problem, indices(t), x, static_cast<float>(factor), values(message)});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    run(t.memory, Scatter{part(share_, t.count), indices(t), values(message), out, false});
+    run(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false});
   }
   bool is_contractive() const override { return is_contractive_; }
 

@@ -36,7 +36,7 @@ std::vector<Traffic> traffic(const Outline& topology, double vector_bytes) {
     }
     sent[worker].bytes = static_cast<double>(receivers.size()) * vector_bytes / topology.lanes;
     std::ranges::sort(receivers);
-    sent[worker].messages = static_cast<double>(std::ranges::unique(receivers).begin() - receivers.begin());
+    sent[worker].messages = static_cast<double>(std::unique(receivers.begin(), receivers.end()) - receivers.begin());
   }
   return sent;
 }

@@ -53,7 +53,7 @@ void augment_host(const Problem& problem, int64_t n, const Change* changes, uint
 
 void stretch_host(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
   check(problem);
-  const auto [h, w, pixel, from_h, from_w] = problem;
+  const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h, from_w = problem.from_w;
   const int64_t row_bytes = from_w * pixel;
   // Where each column comes from in a mixed row, which ends with a pixel of zeros for those outside.
   struct Column {

@@ -89,7 +89,7 @@ void backward_ref(const Problem& problem, int64_t n_extent, const T* dy, const u
         for (int64_t ic = 0; ic < c; ++ic, ++out) {
           const Span rows = span_of(problem, p, h), columns = span_of(problem, q, w);
           auto add = [&](int64_t row, int64_t column, double value) {
-            sum[static_cast<std::size_t>(((n * h + row) * w + column) * c + ic)] += value;
+            sum[static_cast<std::size_t>(((n * problem.h + row) * problem.w + column) * problem.c + ic)] += value;
           };
           if (kind == Kind::max) {
             add(rows.start + workspace[out] / window, columns.start + workspace[out] % window, double(dy[out]));

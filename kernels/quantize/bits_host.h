@@ -35,6 +35,17 @@ inline void unpack_group(const uint32_t* __restrict words, int bits, uint32_t* _
   }
 }
 
+/// Lane i is lane from[i] of a and b, laid end to end.
+SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide from) {
+#ifdef __clang__
+  constexpr uint64_t kCount = sizeof a / 8;
+  for (uint64_t i = 0; i < kCount; ++i) from[i] = from[i] < kCount ? a[from[i]] : b[from[i] - kCount];
+  return from;
+#else
+  return __builtin_shuffle(a, b, from);
+#endif
+}
+
 /// out[i] = draws.of(begin + i) for i in [0, kGroup); begin is a multiple of 4. Who draws for many groups holds a copy of the Draws:
 /// the ten rounds' keys are computed once then, since no store can change them.
 SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __restrict out) {
@@ -62,8 +73,8 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
   }
   for (int r = 0; r < kRegisters; ++r) {
     const Words ab = (a[r] & 0xFFFFFFFFu) | b[r] << 32, cd = (c[r] & 0xFFFFFFFFu) | d[r] << 32;
-    lanes::store(out + r * 4 * kBlocks, __builtin_shuffle(ab, cd, pairs));
-    lanes::store(out + r * 4 * kBlocks + 2 * kBlocks, __builtin_shuffle(ab, cd, pairs + 1));
+    lanes::store(out + r * 4 * kBlocks, shuffle(ab, cd, pairs));
+    lanes::store(out + r * 4 * kBlocks + 2 * kBlocks, shuffle(ab, cd, pairs + 1));
   }
 }
 

@@ -102,7 +102,7 @@ void run_ref(const ScaledSignEncode& a) {
   require_valid(a);
   const auto [problem, x, memory, message] = a;
   const int64_t count = problem.count;
-  const auto p = [=](int64_t i) { return memory ? x[i] + memory[i] : x[i]; };
+  const auto p = [&](int64_t i) { return a.memory ? a.x[i] + a.memory[i] : a.x[i]; };
   const float mean = static_cast<float>(ordered_sum_ref(count, [=](int64_t i) { return std::fabs(double(p(i))); }) / double(count));
   message[0] = std::isfinite(mean) ? std::bit_cast<uint32_t>(mean) : kNoScale;
   for (int64_t word = 1; word < problem.message_words(); ++word) message[word] = 0;

@@ -38,26 +38,30 @@ std::string why_not(const ScaledSign& problem) { return why_not_count(problem.co
 template <>
 void run_host(const ScaledSignEncode& a) {
   require_valid(a);
-  const auto [problem, x, memory, message] = a;
+  const int64_t count = a.problem.count;
+  const float* const x = a.x;
+  float* const memory = a.memory;
   if (!memory) {
-    encode(problem.count, [=](int64_t i) { return x[i]; }, message);
+    encode(count, [=](int64_t i) { return x[i]; }, a.message);
     return;
   }
-  encode(problem.count, [=](int64_t i) { return x[i] + memory[i]; }, message);
-  const float scale = std::bit_cast<float>(message[0]);
+  encode(count, [=](int64_t i) { return x[i] + memory[i]; }, a.message);
+  const float scale = std::bit_cast<float>(a.message[0]);
 #pragma omp simd
-  for (int64_t i = 0; i < problem.count; ++i) memory[i] = kept_of_sign(x[i] + memory[i], scale);
+  for (int64_t i = 0; i < count; ++i) memory[i] = kept_of_sign(x[i] + memory[i], scale);
 }
 
 template <>
 void run_host(const ScaledSignDecode& a) {
   require_valid(a);
-  const auto [problem, message, out, add] = a;
+  const ScaledSign problem = a.problem;
+  const uint32_t* const message = a.message;
+  float* const out = a.out;
   const float scale = std::bit_cast<float>(message[0]);
   for (int64_t begin = 0; begin < problem.count; begin += kGroup) {
     const uint32_t signs = message[1 + begin / kGroup];
     const int64_t length = std::min<int64_t>(kGroup, problem.count - begin);
-    if (add) {
+    if (a.add) {
 #pragma omp simd
       for (int64_t i = 0; i < length; ++i) out[begin + i] += signs >> i & 1 ? -scale : scale;
     } else {

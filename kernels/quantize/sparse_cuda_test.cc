@@ -187,7 +187,7 @@ INSTANTIATE_VERSIONS(TakeCuda, Take<float>);
 TEST_P(TakeCuda, HasTheReferencesBits) {
   for (const auto& [problem, indices] : cases()) {
     const auto take = [&p = problem, &i = indices](Arrays& at) {
-      return Take{p, at.in(i), at.in_out(values_of(p.count, 2)), at.out<float>(p.k)};
+      return Take<float>{p, at.in(i), at.in_out(values_of(p.count, 2)), at.out<float>(p.k)};
     };
     ASSERT_TRUE(same_as_reference(GetParam(), take)) << problem.k << " of " << problem.count;
   }

@@ -38,7 +38,7 @@ TEST_P(TopKVersions, Contracts) {
   const Values x = test_arrays::normals<float>(1000, 1);
   for (const int64_t k : {1, 100, 999}) {
     Values kept = x, sent(static_cast<std::size_t>(k));
-    run_ref(Take{{1000, k}, top(GetParam(), x, k).data(), kept.data(), sent.data()});
+    run_ref(Take<float>{{1000, k}, top(GetParam(), x, k).data(), kept.data(), sent.data()});
     EXPECT_LE(test_arrays::dot(kept, kept), (1 - double(k) / 1000) * test_arrays::dot(x, x));
     const auto less = [](float a, float b) { return std::fabs(a) < std::fabs(b); };
     EXPECT_LE(std::fabs(*std::max_element(kept.begin(), kept.end(), less)), std::fabs(*std::min_element(sent.begin(), sent.end(), less)));
@@ -167,13 +167,13 @@ TEST_P(SparseVersions, ByHand) {
   const Values x{1, 2, 3, 4, 5, 6};
   const auto scattered = [&](const Values& values, const Values& start) {
     const auto scatter = [&](Arrays& at) {
-      return Scatter{problem, at.in(indices), at.in(values), start.empty() ? at.out<float>(6) : at.in_out(start), !start.empty()};
+      return Scatter<float>{problem, at.in(indices), at.in(values), start.empty() ? at.out<float>(6) : at.in_out(start), !start.empty()};
     };
     return called(GetParam(), scatter).written<float>();
   };
   const Arrays gathered = called(GetParam(), [&](Arrays& at) { return Gather{problem, at.in(indices), at.in(x), 2, at.out<float>(3)}; });
   EXPECT_TRUE(same_floats(gathered.written<float>(), Values{2, 6, 12}));
-  const Arrays taken = called(GetParam(), [&](Arrays& at) { return Take{problem, at.in(indices), at.in_out(x), at.out<float>(3)}; });
+  const Arrays taken = called(GetParam(), [&](Arrays& at) { return Take<float>{problem, at.in(indices), at.in_out(x), at.out<float>(3)}; });
   EXPECT_TRUE(same_floats(taken.written<float>(0), Values{0, 2, 0, 4, 5, 0}));
   EXPECT_TRUE(same_floats(taken.written<float>(1), Values{1, 3, 6}));
   EXPECT_TRUE(same_floats(scattered({1, 3, 6}, {}), Values{1, 0, 3, 0, 0, 6}));
@@ -187,7 +187,7 @@ TEST_P(SparseVersions, SentPlusKeptIsWhatWasGiven) {
     Indices indices;
     for (int32_t i = 0; i < 100; i += 3) indices.push_back(i);
     const Sparse problem{100, 34};
-    run(GetParam(), Take{problem, indices.data(), kept.data(), sent.data()});
+    run(GetParam(), Take<float>{problem, indices.data(), kept.data(), sent.data()});
     run(GetParam(), Scatter<float>{problem, indices.data(), sent.data(), out.data(), false});
     for (std::size_t i = 0; i < given.size(); ++i) {
       const float& whole = i % 3 == 0 ? out[i] : kept[i];
@@ -220,7 +220,7 @@ TEST_P(SparseVersions, Refusals) {
   EXPECT_EQ(of({4, 2}, {-1, 1}), "index 0 of 2 is -1 after -1: indices must ascend within [0, 4)");
   const Indices descending{3, 2};
   Values values(2), x(4);
-  EXPECT_NE(refused(GetParam(), Take{{4, 2}, descending.data(), x.data(), values.data()}), "nothing was refused");
+  EXPECT_NE(refused(GetParam(), Take<float>{{4, 2}, descending.data(), x.data(), values.data()}), "nothing was refused");
   EXPECT_NE(refused(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}), "nothing was refused");
 }
 

@@ -27,7 +27,7 @@ void run_host(const TernaryScale& a) {
   std::vector<double> sums(static_cast<std::size_t>(ceil_div(count, kChunk))), squares(sums.size());
   for (std::size_t c = 0; c < sums.size(); ++c) {
     const int64_t begin = static_cast<int64_t>(c) * kChunk, length = std::min(kChunk, count - begin);
-    const auto deviation = [=](int64_t i) { return double(x[begin + i]) - first; };
+    const auto deviation = [=](int64_t i) { return double(a.x[begin + i]) - first; };
     sums[c] = lane_sum(length, deviation);
     squares[c] = lane_sum(length, [=](int64_t i) { return deviation(i) * deviation(i); });
   }

@@ -30,7 +30,7 @@ struct BasicNetwork<T>::Node {
     int sum = -1;   // where a gradient of the same activation is already: add to it
   };
   int output = -1;
-  Target input, residual;
+  Target input = {}, residual = {};
   int64_t begin = 0, end = 0;  // of its gradient, where it keeps nothing of a batch and may take it in parts; else 0
 };
 
@@ -48,7 +48,7 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
   }
   architecture_.micro_batch = kernels_->samples_at_once(architecture_);
   for (const LayerNode& node : architecture_.nodes()) {
-    Node& made = nodes_.emplace_back(node, kernels_->make_layer(architecture_, node));
+    Node& made = nodes_.emplace_back(Node{node, kernels_->make_layer(architecture_, node)});
     const auto find_gradient = [&](const auto& layer) {
       if constexpr (requires { layer.weight; }) {
         const Tensor &weight = layout().tensors()[static_cast<std::size_t>(layer.weight)],
