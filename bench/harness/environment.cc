@@ -10,14 +10,16 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <limits>
 #include <map>
 #include <optional>
+#include <set>
+#include <sstream>
 
 #include "comm/exchange/mpi_support.h"
 #include "kernels/base/error.h"
@@ -142,6 +144,54 @@ std::vector<std::string> hosts_of(MPI_Comm communicator) {
   return hosts;
 }
 
+// The positive numbers that begin the fields of an environment variable: 72 and 36 of "72(x2),36".
+std::vector<std::size_t> numbers_in_variable(const char* name, char separator) {
+  std::vector<std::size_t> numbers;
+  std::istringstream fields(first_of({name}));
+  for (std::string field; std::getline(fields, field, separator);)
+    if (const std::size_t number = std::strtoul(field.c_str(), nullptr, 10)) numbers.push_back(number);
+  return numbers;
+}
+
+// The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI.
+int physical_cores(const std::array<unsigned long, kMaskWords>& mask) {
+  constexpr std::size_t kBits = std::numeric_limits<unsigned long>::digits;
+  const auto levels = numbers_in_variable("HWLOC_SYNTHETIC", ':');
+  std::size_t simulated_cpus = 1;
+  for (const std::size_t count : levels) simulated_cpus *= count;
+  std::set<std::size_t> cores;
+  for (std::size_t cpu = 0; cpu < kMaskWords * kBits; ++cpu) {
+    if ((mask[cpu / kBits] >> cpu % kBits & 1) == 0) continue;
+    if (levels.empty()) {
+      std::size_t first_sibling = cpu;
+      std::ifstream(fmt::format("/sys/devices/system/cpu/cpu{}/topology/thread_siblings_list", cpu)) >> first_sibling;
+      cores.insert(first_sibling);
+    } else if (cpu < simulated_cpus) {
+      cores.insert(cpu / levels.back());
+    }
+  }
+  return static_cast<int>(cores.size());
+}
+
+// Whole CPUs that the Slurm allocation and the strictest control group (v1 or v2) grant, at least one. jobs/launch.py counts alike.
+int granted_cpus() {
+  const auto allocated = numbers_in_variable("SLURM_JOB_CPUS_PER_NODE", ',');
+  long cpus = allocated.empty() ? std::numeric_limits<int>::max() : static_cast<long>(std::ranges::max(allocated));
+  std::ifstream groups("/proc/self/cgroup");
+  for (std::string id, controllers, place;
+       std::getline(groups, id, ':') && std::getline(groups, controllers, ':') && std::getline(groups, place);) {
+    if (!controllers.empty() && fmt::format(",{},", controllers).find(",cpu,") == std::string::npos) continue;
+    for (fs::path folder = "/sys/fs/cgroup/" + controllers + place; folder.has_relative_path(); folder = folder.parent_path()) {
+      long quota = 0, period = 0;
+      std::ifstream(folder / "cpu.max") >> quota >> period;
+      std::ifstream(folder / "cpu.cfs_quota_us") >> quota;
+      std::ifstream(folder / "cpu.cfs_period_us") >> period;
+      if (quota > 0 && period > 0) cpus = std::min(cpus, quota / period);
+    }
+  }
+  return static_cast<int>(std::max(cpus, 1L));
+}
+
 }  // namespace
 
 Cores count_cores(MPI_Comm communicator, int threads) {
@@ -155,11 +205,10 @@ Cores count_cores(MPI_Comm communicator, int threads) {
   MPI_CALL(MPI_Comm_rank(host, &host_rank));
   MPI_CALL(MPI_Comm_size(host, &host_ranks));
   MPI_CALL(MPI_Comm_free(&host));
-  int host_cores = 0;
-  for (const unsigned long word : host_mask) host_cores += std::popcount(word);
 
   Cores all;
-  const int counted = host_rank == 0 ? host_cores : 0, is_oversubscribed = host_ranks * threads > host_cores ? 1 : 0;
+  const int counted = host_rank == 0 ? std::min(physical_cores(host_mask), granted_cpus()) : 0;
+  const int is_oversubscribed = host_rank == 0 && host_ranks * threads > counted ? 1 : 0;
   int any_oversubscribed = 0;
   MPI_CALL(MPI_Comm_size(communicator, &all.ranks));
   MPI_CALL(MPI_Allreduce(&counted, &all.cores, 1, MPI_INT, MPI_SUM, communicator));

@@ -9,7 +9,7 @@
 
 namespace skewbench::harness {
 
-/// Ranks, the logical cores they may use, over all hosts, and where they are.
+/// Ranks, the physical cores they may use, over all hosts, and where they are.
 struct Cores {
   int ranks = 1;
   int cores = 1;
@@ -19,6 +19,7 @@ struct Cores {
 
 /// Collective over `communicator`. A host's cores are the union of what its ranks are allowed to run on, because a
 /// launcher may bind each rank to a core of its own; so two ranks bound to one core count as oversubscribed. `threads`: of each rank.
+/// The hardware threads of a core count once. A CPU quota and a Slurm allocation cap the count.
 Cores count_cores(MPI_Comm communicator, int threads = 1);
 
 /// The host of each rank as "n1: 0-3 8-11, n2: 4-7 12-15"; every second rank from 0 to 6 is 0-6:2.
