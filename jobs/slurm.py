@@ -8,8 +8,11 @@ script instead of submitting it.
 """
 
 import argparse
+import contextlib
 import itertools
 import math
+import os
+import re
 import shlex
 import subprocess
 import sys
@@ -18,13 +21,15 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
 
-from jobs import grid, states
+from jobs import grid, launch, states
 from jobs.grid import relative
 
 OPTIONS = {"partition": "", "account": "", "nodes": 1, "ranks-per-node": 1, "threads-per-rank": 1, "gpus-per-rank": 0, "binding": "core",
            "modules": [], "time": "", "launcher": "mpirun", "at-once": 0, "march": "", "sbatch": []}
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
 LONGEST_ARRAY = 1000  # Slurm takes no higher number of a task, unless its administrator has raised MaxArraySize
+# Variables of an enclosing allocation or of the shell that would override the job's own in srun and mpirun, or make sbatch block.
+NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
 
 SCRIPT = """\
 #!/bin/bash{login}
@@ -49,9 +54,12 @@ for line in ${{SLURM_ARRAY_TASK_ID:-${{*:-$(seq {count})}}}}; do
   [ -e "$result" ] && continue
   {{ mark "start pid $BASHPID on $here${{SLURM_ARRAY_JOB_ID:+, job ${{SLURM_ARRAY_JOB_ID}}_$line}}: $*"; exec "$@"; }} >>"$log" 2>&1 &
   launcher=$!
+  exec 9> >(trap "" USR1; read -r _ || kill $launcher)  # ends the ranks if this script is killed
   until signalled=; wait $launcher; code=$?; [ -z "$signalled" ]; do :; done  # a signal ends `wait`, not what it waits for
+  (echo >&9)
   [ "$code$asked" = 0yes ] && [ ! -e "$result" ] && code=42  # mpirun of MPICH 4.0 may forget the code once it has passed on a signal
   mark "exit $code"
+  [ -z "$asked" ] || break
 done
 if [ "$code" = 42 ] && [ -n "$SLURM_ARRAY_JOB_ID" ]; then scontrol requeue "${{SLURM_ARRAY_JOB_ID}}_$line"; fi
 exit $code
@@ -75,10 +83,13 @@ def read_cluster(path):
 def resources(cluster, nodes, ranks_per_node):
     """The #SBATCH lines of what a case gets."""
     gpus = ranks_per_node * cluster["gpus-per-rank"]
+    # Slurm counts hardware threads as CPUs, and would put two ranks on a core.
+    whole_cores = not re.search(r"--hint|-per-core|--extra-node-info", " ".join(cluster["sbatch"]))
     lines = [[f"--{name}={cluster[name]}" for name in ("partition", "account") if cluster[name]],
              [f"--nodes={nodes} --ntasks-per-node={ranks_per_node} --time={cluster['time']}"],
              [f"--cpus-per-task={cluster['threads-per-rank']}"] if cluster["threads-per-rank"] > 1 else [],
-             [f"--gres=gpu:{gpus}"] if gpus else [], *([line] for line in cluster["sbatch"])]
+             [f"--gres=gpu:{gpus}"] if gpus else [], ["--threads-per-core=1"] if whole_cores else [],
+             *([line] for line in cluster["sbatch"])]
     return "\n".join(f"#SBATCH {' '.join(line)}" for line in lines if line)
 
 
@@ -97,7 +108,14 @@ def command(case, cluster, ranks, folder):
         launcher += [f"--ntasks={ranks}", "--cpu-bind=" + {"core": "cores", "socket": "sockets"}.get(binding, binding)]
         launcher += [f"--cpus-per-task={threads}"] if threads > 1 else []
     else:
+        library = launch.mpi_library(case.train)
+        if library and launcher == ["mpirun"] and not cluster["modules"]:  # the job inherits PATH, which may begin with another MPI
+            with contextlib.suppress(launch.LaunchError):  # only the nodes may have one
+                launcher = launch.find_launcher(case.train).command
         launcher += ["-np", str(ranks), "--bind-to", binding]
+        if library == launch.OPENMPI:  # more ranks than cores run, and the result says so
+            launcher[-1] += "" if binding == "none" else ":overload-allowed"
+            launcher += [] if "--oversubscribe" in launcher else ["--oversubscribe"]
         launcher += ["--map-by", f"slot:PE={threads}"] if threads > 1 and binding == "core" else []
     *program, out, result = case.program(folder)
     own = ["--threads", str(threads)] if threads > 1 else []
@@ -129,7 +147,7 @@ def prepare(sweep, due, cluster, folder):
         def text(cases):
             return SCRIPT.format(login=" -l" if cluster["modules"] else "", name=sweep.name, count=len(part),
                                  at_once=f"%{cluster['at-once']}" if cluster["at-once"] else "", resources=resources(cluster, *nodes),
-                                 root=shlex.quote(str(ROOT)), folder=shlex.quote(relative(folder / "slurm")),
+                                 root=shlex.quote(str(ROOT)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
                                  cases=shlex.quote(relative(cases)),
                                  modules=f"module load {shlex.join(cluster['modules'])}\n" if cluster["modules"] else "")
         scripts.append(write(folder / "slurm", text, part))
@@ -139,8 +157,11 @@ def prepare(sweep, due, cluster, folder):
 def submit(script, after):
     """Hands a script to Slurm, to begin when the job `after` has ended. The job's number."""
     wait = [f"--dependency=afterany:{after}"] if after else []
+    # SBATCH_ variables override a script's options, but not the command line.
+    options = shlex.split("\n".join(re.findall(r"^#SBATCH (.*)", script.read_text(), re.MULTILINE)), comments=True)
+    environment = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)}
     try:
-        done = subprocess.run(["sbatch", "--parsable", *wait, str(script)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        done = subprocess.run(["sbatch", "--parsable", *options, *wait, str(script)], env=environment, capture_output=True, text=True)
     except OSError as error:
         raise grid.SweepError(f"sbatch cannot be started ({error.strerror}): is this a login node of the cluster?") from None
     if done.returncode:
@@ -173,6 +194,8 @@ def main(arguments):
         if not scripts:
             print(f"{sweep.name}: nothing to submit, {len(sweep.cases)} cases are done, running or queued; make status "
                   f"SWEEP={options.sweep}")
+        elif names := sorted(name for name in os.environ if name.startswith("SBATCH_") and not NOT_INHERITED.match(name)):
+            print(f"slurm: the shell sets {', '.join(names)}, used only where the job script does not set the option", file=sys.stderr)
         # At most N at once, whoever submitted them.
         job = max((job.partition("_")[0] for job, _ in now.queue.values()), key=int, default="")
         for script in scripts:

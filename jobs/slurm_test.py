@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import time
+from unittest import mock
 
 from sweep_test import JOBS, FakeDriver
 
@@ -97,6 +98,22 @@ class ScriptTest(FakeDriver):
             "n4": ("1", "4", "4", f"mpirun -np 4 --bind-to core {here}"),
             "n32": ("2", "8", "8", f"mpirun -np 16 --bind-to core {here}")})
         self.assertEqual(output.count("#SBATCH --job-name"), 5, "cases that get the same share a job array")
+
+    def test_variables_of_the_shell_do_not_override_the_cluster_file(self):
+        for name in ("sbatch", "squeue"):
+            (self.bin / name).write_text('#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >>"$(dirname "$0")/seen"\n')
+            (self.bin / name).chmod(0o755)
+        self.write('[[grid]]\nskew = "iid"\n')
+        (self.results / "trial/slurm").mkdir(parents=True)
+        shell = dict.fromkeys(("SBATCH_TIMELIMIT", "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SQUEUE_PARTITION", "SLURM_CONF"), "1")
+        with mock.patch.dict(os.environ, shell, PATH=f"{self.bin}:{os.environ['PATH']}"):
+            code, output = self.submit('time = "04:00:00"\nsbatch = ["--comment=\'a b\'"]\n')
+        self.assertEqual(code, 0, output)
+        self.assertIn("SBATCH_TIMELIMIT", output)
+        squeue, sbatch = (set(part.splitlines()) for part in (self.bin / "seen").read_text().split("--parsable"))
+        self.assertLessEqual({"--time=04:00:00", "--comment=a b", "--threads-per-core=1", "SLURM_CONF=1"}, sbatch)
+        self.assertFalse({"SLURM_CPUS_PER_TASK=1", "SRUN_CPUS_PER_TASK=1"} & sbatch)
+        self.assertFalse({"SQUEUE_PARTITION=1"} & squeue)
 
     def test_a_bad_cluster_file_is_refused_by_name(self):
         self.write('[[grid]]\nskew = "iid"\n')

@@ -42,9 +42,10 @@ def slurm_queue(folder):
     """{stem of a case: (job, Slurm's state)} of the cases of a results folder that are in Slurm's queue; None where it cannot be asked."""
     if not (Path(folder) / "slurm").is_dir():
         return {}
+    unfiltered = {name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")}  # they would hide jobs
     try:
         asked = subprocess.run(["squeue", "--me", "--array", "--noheader", "--format=%F_%K|%T|%o"], stdout=subprocess.PIPE,
-                               stderr=subprocess.DEVNULL, text=True, timeout=60, check=True)
+                               stderr=subprocess.DEVNULL, text=True, timeout=60, check=True, env=unfiltered)
     except (OSError, subprocess.SubprocessError):
         return None
     found = {}
