@@ -1,7 +1,6 @@
 """Starts build/bin/comm_bench under the MPI launcher that fits it: python jobs/bench_comm.py [--build build] [-np N] OPTIONS"""
 
 import argparse
-import signal
 import sys
 from pathlib import Path
 
@@ -16,8 +15,7 @@ def main(arguments):
     parser.add_argument("-np", type=int, default=launch.cores())
     own, options = parser.parse_known_args(arguments)
     program = Path(own.build).resolve() / "bin/comm_bench"
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda got, _: sys.exit(128 + got))  # through run(), which ends the ranks
+    launch.catch_signals()  # exits through run(), which ends the ranks
     try:
         return launch.run(launch.find_launcher(program).start([program, *options], own.np))
     except launch.LaunchError as error:

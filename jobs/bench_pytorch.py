@@ -8,7 +8,6 @@ import argparse
 import os
 import re
 import shutil
-import signal
 import statistics
 import subprocess
 import sys
@@ -121,8 +120,7 @@ def main(arguments):
     parser.add_argument("--batch", type=int, default=32, help="samples a step [32]")
     parser.add_argument("--repetitions", type=int, default=15, help="medians are of so many turns [15]")
     options = parser.parse_args(arguments)
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda got, _: sys.exit(128 + got))  # through compare(), which ends both
+    launch.catch_signals()  # exits through compare(), which ends both
     build = Path(options.build).resolve()
     try:
         python = pytorch(build)

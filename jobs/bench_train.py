@@ -6,7 +6,6 @@ no error, a wrong result or peak is: exit code 1.
 """
 
 import argparse
-import signal
 import statistics
 import sys
 import tempfile
@@ -91,8 +90,7 @@ def main(arguments):
     except launch.LaunchError as error:
         print(f"bench_train.py: {error}", file=sys.stderr)
         return 1
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda got, _: sys.exit(128 + got))  # through run(), which ends the ranks
+    launch.catch_signals()  # exits through run(), which ends the ranks
     data = ["--data", options.data] if options.data else []
     codes = [PARTS[name](bench=bench, train=train, launcher=launcher, data=data) for name in chosen]
     return 1 if any(codes) else 0

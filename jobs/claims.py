@@ -9,9 +9,11 @@ Runs and searches go side by side, one rank each, as many as there are cores: no
 
 import argparse
 import multiprocessing
+import os
 import resource
 import signal
 import sys
+import threading
 import time
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
@@ -44,11 +46,18 @@ def end(number, _):
         process.terminate()
 
 
+def end_with_parent():
+    """Ends this process of the pool, and so its ranks, when the parent is killed."""
+    multiprocessing.parent_process().join()
+    os._exit(1)
+
+
 def begin_process(folder, again):
     """Each process of the pool has a runner of its own, and ends the run it is at when a signal comes."""
     global runner
     runner = sweep.Runner(grid.Sweep("claims", ranks=1), folder, Quiet(), "" if again else None)
     runner.catch_signals()
+    threading.Thread(target=end_with_parent, daemon=True).start()
     runner.stop = runner.stop or stopped  # it may have come since this process was forked
 
 
@@ -89,8 +98,7 @@ class Work:
         self.display, self.left, self.done, self.begin = display, left, 0, time.monotonic()
         self.failures = []
         self.processes = ProcessPoolExecutor(launch.cores(), multiprocessing.get_context("fork"), begin_process, (folder, again))
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, end)
+        launch.catch_signals(end)
 
     def results(self, function, tasks):
         """What the function gives for each task, as it comes. `tasks`: (seconds expected, label, arguments...)"""
@@ -178,7 +186,7 @@ def act(options):
         work.processes.shutdown()
         if stopped:
             display.keep(f"interrupted by {signal.Signals(stopped).name}; the same command continues")
-            return 128 + stopped
+            return sweep.exit_code(stopped)
         rows = claims.read_rows(table)
     for claim in found:
         display.keep("", *claim.block(rows))

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import uuid
 from pathlib import Path
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
@@ -31,20 +32,28 @@ class LaunchError(Exception):
 
 
 def cores():
-    """Physical cores that this process may use: by its affinity, and by the CPU time that its control groups grant, as containers do."""
-    siblings = set()  # of each core, its hardware threads
-    for thread in os.sched_getaffinity(0):
-        try:
-            siblings.add(Path(f"/sys/devices/system/cpu/cpu{thread}/topology/thread_siblings_list").read_text())
-        except OSError:
-            siblings.add(thread)
-    return max(1, min(len(siblings), math.floor(cpu_quota())))
+    """Physical cores that this process may use, by its affinity, its CPU quota and its Slurm allocation.
+
+    bench/harness/environment.cc counts the same way for results; launch_test.py compares the two.
+    """
+    allocated = [int(count) for count in re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))]  # "72(x2),36"
+    return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), max(allocated, default=math.inf))))
+
+
+def _physical_cores(cpus):
+    """The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI."""
+    if levels := [int(count) for count in re.findall(r":([1-9]\d*)", os.environ.get("HWLOC_SYNTHETIC", ""))]:
+        return len({cpu // levels[-1] for cpu in cpus if cpu < math.prod(levels)})
+    try:
+        return len({Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list").read_text() for cpu in cpus})
+    except OSError:
+        return len(cpus)
 
 
 def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
-    """CPUs that the strictest control group of this process lets it use at a time; the machine's where none has a limit."""
-    quotas = [os.cpu_count()]
-    for line in Path(groups).read_text().splitlines() if os.path.exists(groups) else []:
+    """CPUs that the strictest control group (v1 or v2) of this process grants; infinite without a limit."""
+    quotas = [math.inf]
+    for line in os.fsdecode(Path(groups).read_bytes()).splitlines() if os.path.exists(groups) else []:
         controllers, place = line.split(":", 2)[1:]
         if controllers and "cpu" not in controllers.split(","):
             continue
@@ -57,13 +66,25 @@ def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
     return min(quotas)
 
 
+def _owns_cpuset():
+    """Whether this process may use its whole cpuset. Open MPI binds from the cpuset's first core on, whatever taskset or a quota says."""
+    own = os.sched_getaffinity(0)
+    try:
+        os.sched_setaffinity(0, range(os.sysconf("SC_NPROCESSORS_CONF")))  # the kernel cuts this down to the cpuset
+        cpuset = os.sched_getaffinity(0)
+        os.sched_setaffinity(0, own)
+    except OSError:  # a sandbox that forbids binding
+        return False
+    return own == cpuset and cores() == _physical_cores(own) and not {"HWLOC_SYNTHETIC", "HWLOC_XMLFILE"} & set(os.environ)
+
+
 @functools.lru_cache(maxsize=None)
 def _output(*command):
     try:
-        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20, text=True)
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20)
     except (OSError, subprocess.TimeoutExpired):
         return ""
-    return done.stdout
+    return os.fsdecode(done.stdout)
 
 
 def _which(patterns, text):
@@ -88,15 +109,26 @@ class Launcher:
         """
         line = [*self.command, "-np", str(ranks)]
         if self.kind == OPENMPI:
-            # Slots are what it counts before it starts anything: cores, or tasks of a Slurm job that has one task with all cores.
-            line += ["--oversubscribe"]
-            # HWLOC_SYNTHETIC and HWLOC_XMLFILE describe the cores to Open MPI, which then may see others than are counted here.
-            if bind and ranks * threads <= cores() and not any(name.startswith("HWLOC_") for name in os.environ):
-                line += ["--map-by", f"slot:PE={threads}"] if threads > 1 else []
-                line += ["--bind-to", "core"]
-            else:
-                line += ["--bind-to", "none"]
+            stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()  # the user's choices stay
+            fits = ranks * threads <= cores()
+            if "oversubscribe" not in " ".join(self.command[1:]).lower():
+                line += ["--oversubscribe"]  # slots must not decide: a Slurm task with many cores is one slot
+            if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
+                binds = bind and fits and _owns_cpuset()
+                line += ["--map-by", f"slot:PE={threads}"] if binds and threads > 1 else []
+                line += ["--bind-to", "core" if binds else "none"]
+            if not fits and _is_one_host() and "yield_when_idle" not in stated:
+                line += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and would spin
         return line + [str(part) for part in program]
+
+
+def _candidates(program):
+    """Launchers to try for `program`. Those installed with its MPI library come first: PATH may begin with another MPI, as in conda."""
+    names = _LAUNCHERS[mpi_library(program)]
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", _output("ldd", str(program)))
+    prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
+    paths = [prefix / "bin" / name for prefix in prefixes for name in names]
+    return [*(path.name if shutil.which(path.name) == str(path) else str(path) for path in paths), *names]
 
 
 def find_launcher(program):
@@ -107,7 +139,7 @@ def find_launcher(program):
     """
     library = mpi_library(program)
     wanted = os.environ.get("MPIRUN")
-    for command in [shlex.split(wanted)] if wanted else [[name] for name in _LAUNCHERS[library]]:
+    for command in [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]:
         if not command or not shutil.which(command[0]):
             continue
         kind = _which(_BANNERS, _output(command[0], "--version"))
@@ -121,20 +153,56 @@ def find_launcher(program):
     raise LaunchError(f"no mpirun of {library or 'any MPI'} in PATH for {program}")
 
 
+# The guard reads folder names until its owner is gone. It then ends all processes with the owner's token and removes the folders.
+_GUARD = """exec 3<&0; (
+while IFS= read -r folder <&3; do set -- "$@" "$folder"; done
+for signal in TERM CONT 0 0 0 0 0 0 KILL KILL; do
+  left=$(grep -lszxF "SKEWBENCH_OWNER=$0" /proc/[0-9]*/environ | cut -d/ -f3)
+  [ -n "$left" ] || break
+  kill -$signal $left
+  sleep 0.2
+done
+rm -rf "$@") &"""
+
+
 @functools.lru_cache(maxsize=None)
-def process_folder(base=None):
-    """A folder in `base` (else where temporary files go) that is removed when this process ends, even if it is killed."""
-    folder = tempfile.mkdtemp(prefix="skewbench-", dir=base)
-    end, _ = os.pipe()  # whoever reads it wakes when this process is gone, the only one that could write
-    subprocess.run(["sh", "-c", 'exec 3<&0; (read -r _ <&3; rm -rf "$0") &', folder], check=True, start_new_session=True,
-                   stdin=end, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    os.close(end)
+def _guard():
+    """Starts the shell that cleans up after this process, even after SIGKILL. Returns its token and the pipe to it."""
+    token, (reader, writer) = uuid.uuid4().hex, os.pipe()
+    subprocess.run(["sh", "-c", _GUARD, token], check=True, start_new_session=True, cwd="/", stdin=reader, stdout=subprocess.DEVNULL,
+                   stderr=subprocess.DEVNULL, env={"PATH": f"{os.defpath}:{os.environ.get('PATH', '')}"})
+    os.close(reader)
+    return token, writer
+
+
+def temporary_base(*preferred):
+    """The first folder of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises LaunchError if all are full.
+
+    Open MPI maps up to 16 MiB a rank there and hangs when they do not fit. Its sockets need a short path without blanks or commas.
+    """
+    bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
+    free = {base: min(shutil.disk_usage(base).free, 1 << 30) for base in bases
+            if re.fullmatch(r"/[\w./-]{1,40}", base, re.ASCII) and os.access(f"{base}/.", os.W_OK)}
+    if max(free.values(), default=0) < 32 << 20:
+        raise LaunchError(f"none of {', '.join(bases)} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks")
+    return max(free, key=free.get)
+
+
+@functools.lru_cache(maxsize=None)
+def process_folder(*preferred):
+    """A folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed."""
+    _, guard = _guard()
+    folder = tempfile.mkdtemp(prefix="skewbench-", dir=temporary_base(*preferred))
+    os.write(guard, f"{folder}\n".encode())
     return folder
 
 
 def _is_one_host():
     """Whether no scheduler and no list of hosts can send ranks elsewhere."""
-    named = re.compile(r"(SLURM_JOB_ID|PBS_NODEFILE|LSB_JOBID|PE_HOSTFILE)$|(OMPI|PRTE)_MCA_\w*host")
+    if "SLURM_JOB_ID" in os.environ:
+        host = os.uname().nodename
+        return os.environ.get("SLURM_NODELIST", "") in (host, host.partition(".")[0], os.environ.get("SLURMD_NODENAME"))
+    named = re.compile(r"(PBS_NODEFILE|LSB_JOBID|PE_HOSTFILE)$|(OMPI|PRTE)_MCA_\w*host")
     return not any(map(named.match, os.environ)) and len(shlex.split(os.environ.get("MPIRUN", ""))) <= 1
 
 
@@ -144,17 +212,26 @@ PLACES = ("OMPI_MCA_orte_tmpdir_base", "OMPI_MCA_btl_vader_backing_directory", "
 
 
 def environment():
-    """The environment of an MPI program; what the user has set stays, and so does all that a cluster decides."""
+    """The environment of an MPI program. The user's and the cluster's settings stay.
+
+    Every process started with it ends when this process does, whatever ends this one.
+    """
     values = {}
     if _is_one_host():
         values["OMPI_MCA_pml"] = "ob1"  # what Open MPI finds there by itself, 0.2 s later
         values["OMPI_MCA_btl"] = "^tcp,ofi,openib,uct"  # memory is enough; to look for networks takes a second, and Open MPI 5 complains
         values["OMPI_MCA_btl_vader_single_copy_mechanism"] = "none"  # many containers forbid it, and every message would complain
-        if not any(name in os.environ for name in PLACES):
-            values.update(dict.fromkeys(PLACES, process_folder("/dev/shm" if os.access("/dev/shm", os.W_OK) else None)))
+        if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait forever for the cores that this step holds
+            values.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
+        if not all(name in os.environ for name in PLACES):
+            values.update(dict.fromkeys(PLACES, process_folder("/dev/shm")))
+    elif (base := temporary_base("/dev/shm", "/tmp")) != "/dev/shm":  # other hosts lack this process's folder
+        values.update({name: base for name in PLACES if "backing" in name})
     if os.geteuid() == 0:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
-    return {**values, **os.environ}
+    values.update(os.environ, SKEWBENCH_OWNER=_guard()[0])
+    values.pop("SLURM_STEP_NUM_TASKS", None)  # in the shell of `srun -n 4 --pty`, a single rank would take itself for one of four
+    return values
 
 
 def _processes():
@@ -163,7 +240,7 @@ def _processes():
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:
-                name, _, rest = (entry / "stat").read_text().partition("(")[2].rpartition(")")
+                name, _, rest = (entry / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
             except OSError:
                 continue  # it ended meanwhile
             state, parent, _, session = rest.split()[:4]
@@ -177,12 +254,50 @@ _sessions = {}  # {leader: its own and those that its launcher opened}, as a pro
 
 def _session(leader):
     """Processes of the session that `leader` opened. Open MPI gives each rank its own process group; MPICH 4.2 its own session, which
-    counts. Sessions that others open are to outlive them, like that of process_folder()."""
+    counts. Sessions that others open are to outlive them, like that of _guard()."""
     processes, known = _processes(), _sessions.setdefault(leader, {leader})
     launchers = {process for process, (name, *_) in processes.items() if name.startswith(("mpi", "hydra"))}
     while more := {session for _, parent, session in processes.values() if parent in launchers and processes[parent][2] in known} - known:
         known |= more
     return [process for process, (*_, session) in processes.items() if session in known]
+
+
+def catch_signals(handler=lambda number, _: sys.exit(128 + number)):
+    """Installs `handler` for the signals that ask a job to stop. SIGHUP stays ignored under nohup."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, handler)
+
+
+def request_checkpoint(process, patience=10.0):
+    """Sends SIGUSR1 to a rank of `train` under the launcher `process` as soon as one is ready for it: earlier it would be fatal.
+
+    After `patience` seconds the ranks are taken to be on other hosts, and the launcher forwards the signal.
+    """
+    deadline = time.monotonic() + patience
+    while process.poll() is None and time.monotonic() < deadline:
+        for member in sorted(_session(process.pid)):
+            with contextlib.suppress(OSError):
+                status = Path(f"/proc/{member}/status").read_bytes()
+                masks = re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)
+                if status.startswith(b"Name:\ttrain\n") and any(int(mask, 16) >> (signal.SIGUSR1 - 1) & 1 for mask in masks):
+                    os.kill(member, signal.SIGUSR1)
+                    return
+        time.sleep(0.05)
+    process.send_signal(signal.SIGUSR1)
+
+
+def _send(number, targets):
+    for target in targets:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(target, number)
+
+
+def suspend(process):
+    """Stops `process`, all it started and this process until this one is continued. Ctrl-Z does not reach another session."""
+    members = _session(process.pid)
+    _send(signal.SIGSTOP, [*members, os.getpid()])
+    _send(signal.SIGCONT, members)
 
 
 def run(command, quiet=False):
@@ -210,11 +325,7 @@ def end(process, grace=5.0):
     """Ends a process started with start_new_session=True and all it started: SIGTERM, `grace` seconds, SIGKILL."""
     for number, wait in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
         targets = [who_passes_on(process.pid)] if number == signal.SIGTERM and process.poll() is None else _session(process.pid)
-        for target in targets:
-            try:
-                os.kill(target, number)
-            except ProcessLookupError:
-                pass
+        _send(number, targets)
         deadline = time.monotonic() + wait
         while time.monotonic() < deadline:
             if process.poll() is not None and not _session(process.pid):

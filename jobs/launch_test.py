@@ -1,47 +1,111 @@
-"""Starting ranks on the machines that people have: hardware threads, a Slurm job of one task, a container's share of the cores."""
+"""Starting "bin/train" on the machines that people have: hardware threads, taskset, Slurm allocations, quotas, a small /dev/shm."""
 
+import math
 import os
+import shutil
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
+import h5py
 import launch
+from train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+
+CPUS = sorted(os.sched_getaffinity(0))
+ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}
 
 
-class Start(unittest.TestCase):
-    # What makes Open MPI count fewer slots than there are hardware threads.
-    MACHINES = {
-        "a core with two hardware threads": {"HWLOC_SYNTHETIC": "pack:1 core:1 pu:2", "HWLOC_THISSYSTEM": "1"},
-        "a Slurm job of one task": {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename,
-                                    "SLURM_TASKS_PER_NODE": "1", "SLURM_CPUS_PER_TASK": "2", "SLURM_JOB_CPUS_PER_NODE": "2"},
-        "this machine": {},
-    }
+class Machines(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.folder)
 
-    def test_ranks_start_whatever_the_slots(self):
-        program = ["sh", "-c", "echo started"]
-        if launch.find_launcher("/bin/sh").kind != launch.OPENMPI:
-            self.skipTest("the launcher is not Open MPI's, which alone counts slots")
-        for name, variables in self.MACHINES.items():
-            for ranks, threads in ((2, 1), (1, 2), (2 * launch.cores(), 1)):
-                with self.subTest(machine=name, ranks=ranks, threads=threads), mock.patch.dict(os.environ, variables):
-                    command = launch.find_launcher("/bin/sh").start(program, ranks, threads=threads)
-                    done = subprocess.run(command, env=launch.environment(), capture_output=True, text=True, timeout=60)
-                    self.assertEqual((done.returncode, done.stdout.count("started")), (0, ranks), done.stderr)
+    def train(self, *options, prefix=(), **variables):
+        """Runs jobs/train. Returns `ranks`, `cores` and `oversubscribed` of its result."""
+        out = Path(tempfile.mkdtemp(dir=self.folder)) / "x.h5"
+        environment = {name: value for name, value in os.environ.items() if name not in launch.PLACES} | variables
+        done = subprocess.run([*prefix, ROOT / "jobs/train", "--build", TRAIN.parents[1], *words(SMALL), *options, "--out", out],
+                              env=environment, capture_output=True, text=True, timeout=SECONDS)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        with h5py.File(out, "r") as file:
+            return tuple(file["environment"].attrs[name] for name in ("ranks", "cores", "oversubscribed"))
 
+    def assert_one_core(self, **machine):
+        self.assertEqual(self.train(**machine), ("1", "1", "no"))
+        self.assertEqual(self.train("--ranks", "2", **machine), ("2", "1", "yes"))
+
+    def with_mounts(self, script):
+        """A prefix that runs a command after `script` in a private mount namespace."""
+        prefix = ["unshare", "--mount", *(["--map-root-user"] if os.geteuid() else []), "sh", "-ec", f'{script}; exec "$@"', "sh"]
+        if (tried := subprocess.run([*prefix, "true"], capture_output=True, text=True)).returncode:
+            self.skipTest(f"no private mounts: {tried.stderr.strip()}")
+        return prefix
+
+    def test_simulated_hardware_threads_are_one_core(self):
+        machine = {"HWLOC_SYNTHETIC": f"pack:1 core:1 pu:{CPUS[-1] + 1}", "HWLOC_THISSYSTEM": "1"}
+        self.assert_one_core(**machine)
+        self.assertEqual(self.train("--threads", "2", **machine), ("1", "1", "yes"))
+
+    def test_the_kernels_hardware_threads_are_one_core(self):
+        (self.folder / "siblings").write_text(f"0-{CPUS[-1]}\n")
+        lists = "/sys/devices/system/cpu/cpu*/topology/thread_siblings_list"
+        self.assert_one_core(prefix=self.with_mounts(f"for list in {lists}; do mount --bind '{self.folder}/siblings' $list; done"))
+
+    def test_a_slurm_task_runs_on_the_cores_of_its_allocation(self):
+        self.assert_one_core(**ONE_TASK, SLURM_CPUS_PER_TASK="1", SLURM_JOB_CPUS_PER_NODE="1")
+        if launch.cores() > 1:
+            self.assertEqual(self.train(**ONE_TASK, SLURM_CPUS_PER_TASK="2", SLURM_JOB_CPUS_PER_NODE="2"), ("2", "2", "no"))
+
+    def test_a_job_step_on_a_node_whose_name_is_not_its_host_name(self):
+        if launch.mpi_library(TRAIN) != launch.OPENMPI:
+            self.skipTest("only Open MPI is kept from starting a job step")
+        step = {"SLURM_NODELIST": "alias", "SLURMD_NODENAME": "alias", "SLURM_STEP_NUM_TASKS": "4", "SLURM_PROCID": "0"}
+        self.train("--ranks", "1", **ONE_TASK | step)
+
+    def test_ranks_and_result_follow_a_quota(self):
+        for files in ("echo 150000 100000 >$g/cpu.max", "echo 50000 >$g/cpu.cfs_quota_us; echo 100000 >$g/cpu.cfs_period_us"):
+            self.assert_one_core(prefix=self.with_mounts(f"g=/sys/fs/cgroup; mount -t tmpfs none $g; {files}"))
+
+    def test_binding_does_not_escape_taskset(self):
+        self.addCleanup(os.sched_setaffinity, 0, CPUS)
+        os.sched_setaffinity(0, CPUS[-1:])
+        command = launch.find_launcher(TRAIN).start(["grep", "Cpus_allowed_list", "/proc/self/status"], 1)
+        self.assertEqual(subprocess.check_output(command, env=launch.environment(), text=True).split()[-1], str(CPUS[-1]))
+        self.assert_one_core()
+
+    def test_a_small_dev_shm_and_an_awkward_tmpdir_are_avoided(self):
+        if launch.mpi_library(TRAIN) != launch.OPENMPI:
+            self.skipTest("only Open MPI can keep its shared memory elsewhere")
+        small = self.with_mounts("mount -t tmpfs -o size=64k none /dev/shm")
+        (awkward := self.folder / ("a long name, " * 10)).mkdir()
+        for variables in ({"TMPDIR": str(awkward)}, {"TMPDIR": "/proc/none"}, {**ONE_TASK, "SLURM_JOB_CPUS_PER_NODE": "1"}):
+            self.train("--ranks", "4", prefix=small, **variables)
+
+    def test_a_foreign_launcher_first_in_path_is_passed_over(self):
+        for name in ("mpirun", "mpiexec", "mpirun.openmpi"):
+            (self.folder / name).write_text("#!/bin/sh\necho 'mpirun (Open MPI) 9.0.0'; exit 1\n")
+            (self.folder / name).chmod(0o755)
+        self.train(PATH=f"{self.folder}:{os.environ['PATH']}")
+
+
+class Choices(unittest.TestCase):
     def test_ranks_are_bound_where_each_thread_has_a_core(self):
-        with mock.patch.object(launch, "cores", lambda: 4), mock.patch.dict(os.environ, {"HWLOC_XMLFILE": ""}):
-            del os.environ["HWLOC_XMLFILE"]
-            launcher = launch.Launcher(["mpirun"], launch.OPENMPI)
-            self.assertEqual(launcher.start(["x"], 4)[3:], ["--oversubscribe", "--bind-to", "core", "x"])
-            self.assertEqual(launcher.start(["x"], 2, threads=2)[3:],
-                             ["--oversubscribe", "--map-by", "slot:PE=2", "--bind-to", "core", "x"])
-            for how in ({"ranks": 5}, {"ranks": 2, "threads": 3}, {"ranks": 4, "bind": False}):
-                self.assertEqual(launcher.start(["x"], **how)[3:], ["--oversubscribe", "--bind-to", "none", "x"])
+        def options(*own, **how):
+            with mock.patch.multiple(launch, cores=lambda: 4, _owns_cpuset=lambda: True), mock.patch.dict(os.environ, clear=True):
+                return " ".join(launch.Launcher(["mpirun", *own], launch.OPENMPI).start([], **how)[3 + len(own):])
 
+        self.assertEqual(options(ranks=4), "--oversubscribe --bind-to core")
+        self.assertEqual(options(ranks=2, threads=2), "--oversubscribe --map-by slot:PE=2 --bind-to core")
+        self.assertEqual(options(ranks=4, bind=False), "--oversubscribe --bind-to none")
+        self.assertEqual(options(ranks=2, threads=3), "--oversubscribe --bind-to none --mca mpi_yield_when_idle 1")
+        self.assertEqual(options("--oversubscribe", "--bind-to", "socket", ranks=4), "")
 
-class Cores(unittest.TestCase):
+    def test_full_temporary_folders_are_an_error(self):
+        with mock.patch.object(shutil, "disk_usage", lambda _: mock.Mock(free=8 << 20)):
+            self.assertRaisesRegex(launch.LaunchError, "none of /dev/shm, .* set TMPDIR", launch.temporary_base, "/dev/shm")
+
     def quota(self, groups, files):
         with tempfile.TemporaryDirectory() as folder:
             for name, text in {"groups": groups, **files}.items():
@@ -55,14 +119,7 @@ class Cores(unittest.TestCase):
         first = {"cpu,cpuacct/cpu.cfs_quota_us": "150000\n", "cpu,cpuacct/cpu.cfs_period_us": "200000\n"}
         self.assertEqual(self.quota("4:memory:/x\n3:cpu,cpuacct:/docker/0123\n", first), 0.75, "a path of the host")
         first["cpu,cpuacct/cpu.cfs_quota_us"] = "-1\n"
-        self.assertEqual(self.quota("3:cpu,cpuacct:/\n", first), os.cpu_count(), "no limit")
-
-    def test_hardware_threads_are_no_cores(self):
-        with mock.patch.object(os, "sched_getaffinity", lambda _: {0, 1, 2, 3}), mock.patch.object(launch, "cpu_quota", lambda: 4.0), \
-             mock.patch.object(Path, "read_text", lambda path: "0,2" if path.parts[5] in ("cpu0", "cpu2") else "1,3"):
-            self.assertEqual(launch.cores(), 2)
-        with mock.patch.object(launch, "cpu_quota", lambda: 0.5):
-            self.assertEqual(launch.cores(), 1)
+        self.assertEqual(self.quota("3:cpu,cpuacct:/\n", first), math.inf, "no limit")
 
 
 if __name__ == "__main__":

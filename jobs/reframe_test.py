@@ -54,9 +54,10 @@ class ReframeTest(unittest.TestCase):
             "complete/all_reduce": "GB/s", "lenet/group": "samples/s", **more}, output)
         self.assertGreater(min(value for value, _ in figures.values()), 0, output)
 
+    @unittest.skipIf(launch.cores() < 2, "the benchmarks need two cores")
     def test_on_this_host_a_missed_reference_is_a_failure(self):
         references = {"comm_bench": {"latency": (1, None, 1e6)}, "bench_train": {"lenet/group": (1e9, -0.1, None)}}
-        code, output = self.check("host:cores", launch.environment(), extras=references, features=["gpu"])
+        code, output = self.check("host:cores", os.environ, extras=references, features=["gpu"])
         self.assert_figures(output, **{KERNEL: "GB/s"})
         self.assertNotEqual(code, 0)
         self.assertRegex(output, r"OK \] \(\d/3\) comm_bench")

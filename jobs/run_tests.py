@@ -313,7 +313,7 @@ def main(arguments):
     runner = Runner(root, build, options.timeout or (1800 if options.full else 300))
     runner.environment["SKEWBENCH_TEST_FULL"] = "1" if options.full else ""
     runner.environment["SKEWBENCH_TEST_CUDA"] = options.cuda
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    launch.catch_signals()
     passed = failed = skipped = 0
     failures, begin = [], time.monotonic()
     with ThreadPoolExecutor(max_workers=max(2, launch.cores())) as pool:
@@ -323,10 +323,10 @@ def main(arguments):
                 passed, failed, skipped = passed + report.passed, failed + report.failed, skipped + len(report.skips)
                 if report.failed:
                     failures.append(run.name)
-        except (KeyboardInterrupt, SystemExit) as reason:
+        except SystemExit as reason:
             runner.stop()
             print("interrupted", flush=True)
-            return 130 if isinstance(reason, KeyboardInterrupt) else reason.code
+            return reason.code
     print(f"\n{len(runs)} runs in {time.monotonic() - begin:.0f} s" if runs
           else f"no program and no test has a name that matches '{options.only}'")
     for name in failures:

@@ -46,6 +46,11 @@ def utc():
     return datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
+def exit_code(number):
+    """The exit code of a runner that the signal `number` stopped. After SIGUSR1 it is that of a single run."""
+    return states.CHECKPOINT if number == signal.SIGUSR1 else 128 + number
+
+
 def put_aside(path):
     """Moves a result to FOLDER/older-N/, the first N where there is none of its name: readers of FOLDER do not look there."""
     place = next(place for number in itertools.count(1) if not (place := path.parent / f"older-{number}" / path.name).exists())
@@ -132,7 +137,7 @@ class Running:
     def end(self, saves, grace=10.0):
         """Ends it. `saves`: if it can within `grace` seconds, it writes a checkpoint first, from which the same command goes on."""
         if saves and self.process.poll() is None:
-            self.process.send_signal(signal.SIGUSR1)
+            launch.request_checkpoint(self.process, grace)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self.process.wait(grace)
         launch.end(self.process, grace)
@@ -208,8 +213,7 @@ class Runner:
 
     def catch_signals(self):
         """From now on they end the running case, and `stop` says which one came."""
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, lambda got, _: setattr(self, "stop", got))
+        launch.catch_signals(lambda got, _: setattr(self, "stop", got))
 
     def run(self, cases):
         """Runs the cases that have no result yet. The exit code."""
@@ -259,7 +263,7 @@ class Runner:
                 self.display.keep(f"{found.state}: {found.name}", f"  {relative(found.reason)}")
         if self.stop:
             self.display.keep(f"interrupted by {signal.Signals(self.stop).name}; the same command continues")
-            return 128 + self.stop
+            return exit_code(self.stop)
         return 1 if any(found.state in ("FAILED", "UNREADABLE") for found in known) else 0
 
 

@@ -81,7 +81,7 @@ with tempfile.TemporaryDirectory(dir=os.path.dirname(out)) as folder:
 MPIRUN = """#!/bin/bash
 [ "$1" = --version ] && { echo "mpirun (Open MPI) 4.1.4"; exit 0; }
 while [ "${1#-}" != "$1" ]; do
-  case $1 in -np) echo "$2" >>"$(dirname "$0")/ranks"; shift 2 ;; --bind-to | --map-by) shift 2 ;; *) shift ;; esac
+  case $1 in -np) echo "$2" >>"$(dirname "$0")/ranks"; shift 2 ;; --bind-to | --map-by) shift 2 ;; --mca) shift 3 ;; *) shift ;; esac
 done
 exec "$@"
 """
@@ -162,8 +162,8 @@ class AxesTest(FakeDriver):
 
     def test_a_setting_has_its_program_and_every_rank_its_variables(self):
         lines = self.sweep("run", "--dry-run", "--only", "ranks=2")[1].splitlines()
-        self.assertRegex(lines[0], r"^\S*mpirun -np 2 \S*build/bin/train --variant ranks=2,mpi=shared --out ")
-        self.assertRegex(lines[1], r"^\S*mpirun -np 2 env OMPI_MCA_btl=self,tcp UCX_TLS=tcp \S*build-other/bin/train --variant "
+        self.assertRegex(lines[0], r"^\S*mpirun -np 2 [-\w ]+ \S*build/bin/train --variant ranks=2,mpi=shared --out ")
+        self.assertRegex(lines[1], r"^\S*mpirun -np 2 [-\w ]+ env OMPI_MCA_btl=self,tcp UCX_TLS=tcp \S*build-other/bin/train --variant "
                                    r"ranks=2,mpi=tcp --out ")
 
     def test_several_nodes_are_left_to_slurm(self):
@@ -254,11 +254,11 @@ class SweepTest(FakeDriver):
         return process.returncode, output
 
     def test_an_interruption_ends_the_child_and_the_same_command_continues(self):
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1):
             with self.subTest(number=number):
                 self.setUp()
                 code, output = self.interrupt(number)
-                self.assertEqual(code, 128 + number, output)
+                self.assertEqual(code, 42 if number == signal.SIGUSR1 else 128 + number, output)
                 self.assertIn("1 MISSING, 1 INTERRUPTED, 1 PASSED", output)
                 self.assertIn("the same command continues", output)
                 self.assertEqual((self.bin / "stopped").read_text(), "saved\n", "the child was told to save its state and end")

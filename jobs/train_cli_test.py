@@ -212,7 +212,7 @@ class Launches(TrainTest):
     def test_a_clusters_network_is_left_alone(self):
         def chosen(**variables):
             with mock.patch.dict(os.environ, variables, clear=True):
-                return {name for name in launch.environment() if "_MCA_" in name and name not in variables}
+                return {name for name in launch.environment() if "_MCA_" in name and name not in (*variables, *launch.PLACES)}
 
         self.assertIn("OMPI_MCA_btl", chosen())
         for name, value in {"SLURM_JOB_ID": "7", "PBS_NODEFILE": "nodes", "OMPI_MCA_orte_default_hostfile": "hosts",

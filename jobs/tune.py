@@ -146,7 +146,7 @@ def act(options):
                 Tuner(file, runner).choose(owner, choice)
             except Interrupted:
                 runner.display.keep(f"interrupted by {signal.Signals(runner.stop).name}; the same command continues")
-                return 128 + runner.stop
+                return sweep.exit_code(runner.stop)
             except grid.SweepError as error:  # the other cases can still have their rates
                 runner.display.keep(f"  {error}")
                 failed += 1

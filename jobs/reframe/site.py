@@ -1,8 +1,6 @@
 """A site's configuration for ReFrame, to copy: `host` needs no scheduler, `cluster` stands for one.
 ReFrame takes the first system that knows the host's name."""
 
-import os
-
 site_configuration = {
     "systems": [
         {
@@ -42,9 +40,8 @@ site_configuration = {
                     "name": "cores",
                     "scheduler": "local",
                     "max_jobs": 1,  # side by side they would disturb each other
-                    "launcher": "mpirun",
+                    "launcher": "local",  # the checks count the cores and choose mpirun themselves
                     "environs": ["skewbench"],
-                    "processor": {"num_cpus": len(os.sched_getaffinity(0)), "num_cpus_per_core": 1},
                 }
             ],
         },

@@ -5,14 +5,19 @@ another exit code than 0: that is the sanity.
 """
 
 import json
+import os
 import re
+import shlex
 from pathlib import Path
 
 import reframe as rfm
 import reframe.utility.sanity as sn
+from reframe.core.backends import getlauncher
 from reframe.core.exceptions import PerformanceError
+from reframe.utility import import_module_from_file
 
 ROOT = Path(__file__).resolve().parents[2]
+launch = import_module_from_file(str(ROOT / "jobs/launch.py"))
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):
@@ -26,7 +31,16 @@ class Benchmark(rfm.RunOnlyRegressionTest):
 
     @run_after("setup")
     def choose_program(self):
-        self.executable = f"{self.build}/bin/{self.name}"
+        self.program = f"{self.build}/bin/{self.name}"
+        self.executable = shlex.quote(self.program)
+
+    @run_before("run")
+    def choose_launcher(self):
+        """Without a scheduler, ranks start as those of jobs/train do."""
+        if self.is_local():
+            self.job.launcher = getlauncher("local")()
+            self.executable = shlex.join(launch.find_launcher(self.program).start([self.program], self.num_tasks))
+            self.env_vars.update({name: shlex.quote(value) for name, value in launch.environment().items() - os.environ.items()})
 
     @sanity_function
     def is_right(self):
@@ -57,9 +71,11 @@ class WholeNodes(Benchmark):
 
     @run_after("setup")
     def take_all_cores(self):
-        self.skip_if_no_procinfo()
-        self.num_tasks_per_node = self.current_partition.processor.num_cores
+        if not self.is_local():
+            self.skip_if_no_procinfo()
+        self.num_tasks_per_node = launch.cores() if self.is_local() else self.current_partition.processor.num_cores
         self.num_tasks = self.nodes * self.num_tasks_per_node
+        self.skip_if(self.num_tasks < 2, "the benchmark needs two cores")
 
 
 @rfm.simple_test
@@ -93,8 +109,8 @@ class bench_kernels(Benchmark):
     descr = "CUDA kernels, hand-written and the vendor's, on one GPU"
     valid_systems = ["+gpu"]
     num_gpus_per_node = 1
-    executable_opts = [f"--shapes={ROOT}/bench/kernels/shapes", "--networks=resnet20", "--batches=128", "--cache=cold", "--place=device",
-                       "--needs-gpu", "--out=rows"]
+    executable_opts = [shlex.quote(f"--shapes={ROOT}/bench/kernels/shapes"), "--networks=resnet20", "--batches=128", "--cache=cold",
+                       "--place=device", "--needs-gpu", "--out=rows"]
 
     def figures(self):
         return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}  # a colon means something to ReFrame

@@ -1,0 +1,99 @@
+"""Signals to the commands that start "bin/train": SIGUSR1 saves, nohup holds, and no signal leaves ranks behind."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+
+ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "100000"}
+SWEEP = 'name = "endless"\nreason = "A test."\n{}[defaults]\n' + "".join(f'{name} = "{value}"\n' for name, value in ENDLESS.items())
+
+
+class Signals(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp(suffix=" with blanks")).resolve()
+        self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
+
+    def processes(self):
+        """The state letters of all processes that descend from start()."""
+        found = []
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if f"SIGNALS_TEST={self.folder}\0".encode() in (process / "environ").read_bytes():
+                    found.append((process / "stat").read_text().rpartition(") ")[2][0])
+        return found
+
+    def wait(self, what, condition):
+        deadline = time.monotonic() + SECONDS
+        while not condition():
+            self.assertLess(time.monotonic(), deadline, what)
+            time.sleep(0.02)
+
+    def start(self, *command, until=None):
+        """Starts a command and waits until it trains, or for another condition."""
+        process = subprocess.Popen(command, env={**os.environ, "SIGNALS_TEST": str(self.folder)}, stdin=subprocess.DEVNULL,
+                                   stdout=subprocess.DEVNULL)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        until = until or (lambda: any(self.folder.rglob("*.running.*")))
+        self.wait("it does not start", lambda: until() or self.assertIsNone(process.poll()))
+        return process
+
+    def job(self, name, *arguments):
+        return [sys.executable, ROOT / "jobs" / name, *arguments, "--build", TRAIN.parents[1]]
+
+    def train(self):
+        return self.job("train", "--ranks", "2", *words(ENDLESS), "--out", self.folder / "x.h5")
+
+    def sweep_file(self, head="", tail=""):
+        (self.folder / "endless.toml").write_text(SWEEP.format(head) + "[[grid]]\nseed = [1, 2, 3, 4, 5]\n" + tail)
+        return self.folder / "endless.toml"
+
+    def assert_ends(self, process, number, code=None):
+        process.send_signal(number)
+        self.assertEqual(process.wait(SECONDS), code or -number)
+        self.wait("processes are left", lambda: not self.processes())
+        if code == 42:
+            self.assertTrue(any(self.folder.rglob("*checkpoint*")), list(self.folder.iterdir()))
+
+    def test_sigusr1_saves_and_nohup_holds(self):
+        process = self.start("nohup", *self.train())
+        process.send_signal(signal.SIGHUP)
+        self.assert_ends(process, signal.SIGUSR1, 42)
+
+    def test_sigusr1_waits_for_ranks_that_have_not_started(self):
+        self.assert_ends(self.start(*self.train(), until=lambda: len(self.processes()) > 1), signal.SIGUSR1, 42)
+
+    def test_sigterm_ends_the_ranks(self):
+        self.assert_ends(self.start(*self.train()), signal.SIGTERM, 128 + signal.SIGTERM)
+
+    def test_ctrl_z_stops_the_ranks_and_sigkill_ends_them(self):
+        process = self.start(*self.train())
+        for number, stopped in ((signal.SIGTSTP, {True}), (signal.SIGCONT, {False}), (signal.SIGTSTP, {True})):
+            process.send_signal(number)
+            self.wait(number.name, lambda: {state == "T" for state in self.processes()} == stopped)
+        self.assert_ends(process, signal.SIGKILL)
+
+    def test_a_killed_sweep_leaves_nothing(self):
+        self.assert_ends(self.start(*self.job("sweep.py", "run", self.sweep_file(), "--results", self.folder)), signal.SIGKILL)
+
+    def test_killed_claims_leave_nothing(self):
+        self.sweep_file('source = "a paper"\n', '[[finding]]\nsentence = "good"\nmetric = "accuracy"\nof = {}\nabove = 84\n')
+        self.assert_ends(self.start(*self.job("claims.py", "--files", self.folder, "--results", self.folder)), signal.SIGKILL)
+
+    def test_a_killed_job_script_leaves_nothing(self):
+        (cluster := self.folder / "cluster.toml").write_text('time = "10:00"\nranks-per-node = 3\n')
+        subprocess.check_output(self.job("slurm.py", self.sweep_file(), cluster, "--results", self.folder, "--dry-run"))
+        self.assert_ends(self.start("bash", self.folder / "endless/slurm/1.sh"), signal.SIGKILL)
+
+
+if __name__ == "__main__":
+    unittest.main()
