@@ -36,8 +36,10 @@ include jobs/setup/build.mk
 help:
 	awk -F':.*## ' '/^##/{print substr($$0, 4)} /^[a-z_.-]+:.*## /{printf "  %-18s %s\n", $$1, $$2}' $(filter %akefile %.mk,$(MAKEFILE_LIST))
 
-# Targets compile in a second make, which sees the packages that set-up has installed. It uses every core, unless -j was given.
-PARALLEL_MAKE = $(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell env -u OMP_NUM_THREADS nproc))
+# Targets compile in a second make, which sees the packages that set-up has installed. It uses every CPU within a container's
+# quota, unless -j was given.
+JOBS = $$(python3 -Bc 'import os, jobs.launch as l; print(max(1, int(min(l.cpu_quota(), len(os.sched_getaffinity(0))))))' 2>/dev/null || nproc)
+PARALLEL_MAKE = $(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(JOBS))
 
 # Programs for this machine get CUDA only if it has a GPU, or if CUDA is built already.
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)

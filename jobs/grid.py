@@ -55,6 +55,8 @@ TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defau
 
 LAUNCH = ("ranks", "nodes", "mpi")  # what a [[grid]] may state besides options of the driver
 ROOT = Path(__file__).resolve().parent.parent
+# Cases run in this folder, and results go below it: the clone, or the current folder for an installed suite.
+WORK = ROOT if (ROOT / "Makefile").exists() else Path.cwd()
 
 # Options that the runner sets itself, or that do something else than train.
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
@@ -65,8 +67,8 @@ class SweepError(Exception):
 
 
 def relative(text):
-    """A path, or a text with paths, below the repository as seen from there, where the cases run: short, and the same everywhere."""
-    return str(text).replace(f"{ROOT}/", "")
+    """A path, or a text with paths, below WORK as seen from there, where the cases run: short, and the same everywhere."""
+    return str(text).replace(f"{WORK}/", "")
 
 
 def variant(config):
@@ -322,7 +324,7 @@ class SweepFile:
             text, build_hash, config = answer
             self._check_launch(stated, int(config["workers"]))
             setting = dict(self.table.get("mpi", {}).get(stated.get("mpi"), {}))
-            build, launcher = ROOT / setting.pop("build") if "build" in setting else home, setting.pop("launcher", "")
+            build, launcher = WORK / setting.pop("build") if "build" in setting else home, setting.pop("launcher", "")
             found.append(Case(text, options, config | {name: str(value) for name, value in stated.items()}, build_hash, "", build, setting,
                               launcher))
         return found

@@ -147,7 +147,7 @@ def prepare(sweep, due, cluster, folder):
         def text(cases):
             return SCRIPT.format(login=" -l" if cluster["modules"] else "", name=sweep.name, count=len(part),
                                  at_once=f"%{cluster['at-once']}" if cluster["at-once"] else "", resources=resources(cluster, *nodes),
-                                 root=shlex.quote(str(ROOT)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
+                                 root=shlex.quote(str(grid.WORK)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
                                  cases=shlex.quote(relative(cases)),
                                  modules=f"module load {shlex.join(cluster['modules'])}\n" if cluster["modules"] else "")
         scripts.append(write(folder / "slurm", text, part))
@@ -175,7 +175,7 @@ def main(arguments):
     parser.add_argument("cluster", help="cluster file (TOML), see jobs/clusters/")
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the sweep file's options")
-    parser.add_argument("--results", default=str(ROOT / "results/runs"), help="where sweeps go [results/runs]")
+    parser.add_argument("--results", default=str(grid.WORK / "results/runs"), help="where sweeps go [results/runs]")
     parser.add_argument("--dry-run", action="store_true", help="print the scripts, submit nothing")
     options = parser.parse_args(arguments)
     try:
@@ -186,7 +186,8 @@ def main(arguments):
         now = states.Folder(folder)
         due = [case for case in sweep.cases if now.state(now.find(case))[0] in states.DUE]
         for case in due:
-            if cluster["march"] and case.train == train:  # this node's program names the cases, and that of the others runs them
+            # This node's program names the cases, and one built for `march` runs them. An installed suite has only one program.
+            if cluster["march"] and case.train == train and grid.WORK == ROOT:
                 case.build = case.build.with_name(f"{case.build.name}-{cluster['march']}")
             if not case.train.exists():
                 raise grid.SweepError(f"{relative(case.train)} is not there: make build BUILD={relative(case.build)}")

@@ -106,7 +106,7 @@ class Running:
     def __init__(self, command, log):
         self.started, self.line, self.sentence = time.monotonic(), "", ""
         self.log = open(log, "ab", buffering=0)
-        self.process = subprocess.Popen(command, cwd=ROOT, env=launch.environment(), stdin=subprocess.DEVNULL,
+        self.process = subprocess.Popen(command, cwd=grid.WORK, env=launch.environment(), stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
         self.mark(f"start pid {self.process.pid} on {socket.gethostname()} in {states.pid_space()}: {shlex.join(command)}")
         self.reader = threading.Thread(target=self._read, daemon=True)
@@ -304,7 +304,7 @@ def main(arguments):
     parser.add_argument("--only", default="", metavar="REGEX", help="only cases whose case string matches")
     parser.add_argument("--again", metavar="all|REGEX", help="run these cases again where their result is of another build")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the file's options")
-    parser.add_argument("--results", default=str(ROOT / "results/runs"), help="where sweeps go [results/runs]")
+    parser.add_argument("--results", default=str(grid.WORK / "results/runs"), help="where sweeps go [results/runs]")
     parser.add_argument("--dry-run", action="store_true", help="print the commands only")
     options = parser.parse_args(arguments)
     if options.ranks is not None and options.ranks < 1:

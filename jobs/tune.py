@@ -119,7 +119,7 @@ def main(arguments):
     parser.add_argument("--ranks", type=int, help="ranks a case [the file's, else the cores], at most its workers")
     parser.add_argument("--only", default="", metavar="REGEX", help="only cases whose line in FILE.rates.toml would match")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the file's options")
-    parser.add_argument("--results", default=str(ROOT / "results/tuning"), help="where the runs go [results/tuning]")
+    parser.add_argument("--results", default=str(grid.WORK / "results/tuning"), help="where the runs go [results/tuning]")
     options = parser.parse_args(arguments)
     try:
         return act(options)

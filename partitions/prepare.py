@@ -267,6 +267,8 @@ def main(arguments):
     parser.add_argument("--out", type=Path, required=True, help="file to write; must not exist")
     parser.add_argument("--threads", type=int, default=launch.cores(), help="images decoded at a time [all usable cores: %(default)s]")
     parser.add_argument("--grey", action="store_true", help="replace unreadable images with grey ones")
+    header = (Path(__file__).resolve().parents[1] / "kernels/base/version.h").read_text()
+    parser.add_argument("--version", action="version", version="skewbench " + header.split('"')[1])
     options = parser.parse_args(arguments)
     options.resize = options.size if options.resize is None else options.resize
     for name, least in (("size", 1), ("resize", options.size), ("threads", 1)):

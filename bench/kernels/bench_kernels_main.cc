@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 
 #include "bench/harness/environment.h"
@@ -33,8 +34,16 @@
 namespace skewbench::bench_kernels {
 namespace {
 
+/// The shapes below the current folder, or else those of the clone or installation that holds this program.
+std::string default_shapes() {
+  const std::filesystem::path folder = "bench/kernels/shapes";
+  std::error_code ignored;
+  if (std::filesystem::exists(folder, ignored)) return folder;
+  return (std::filesystem::read_symlink("/proc/self/exe", ignored) / "../../.." / folder).lexically_normal();
+}
+
 struct CommandLine {
-  std::string shapes = "bench/kernels/shapes", place = "all", cache = "all", out, counts;
+  std::string shapes = default_shapes(), place = "all", cache = "all", out, counts;
   std::vector<std::string> networks;
   std::vector<int64_t> batches = {1, 8, 32, 128};
   RunOptions run;

@@ -5,7 +5,7 @@
 # password. Elsewhere the script says how to get them, and stops. Then it makes the Python environment BUILD/venv from
 # analysis/requirements.txt and each jobs/setup/NAME.txt. It prints nothing when there is nothing to do.
 #
-# Environment: CXX, MPICXX, NVCC, DEPS, DATA, PYTHON3, PIP and CI as in README.md. OPTIONAL lists the parts that the caller can do
+# Environment: CXX, MPICXX, NVCC, DEPS, DATA, PYTHON3, APT, PIP and CI as in README.md. OPTIONAL lists the parts that the caller can do
 # without; `tools` stands for what only tests use, `all_but_python` for all others.
 set -uo pipefail
 
@@ -164,6 +164,7 @@ give_up() {
 
 install_missing() {
   local part wanted become="" apt="apt-get -o DPkg::Lock::Timeout=300"
+  [ "${APT:-}" != no ] || give_up "APT=no forbids installing packages"
   command -v apt-get >/dev/null || give_up "there is no apt-get to install packages"
   wanted=$(echo $(for part in "${missing[@]}"; do not_installed $(packages "$part"); done))
   if [ -n "$wanted" ]; then

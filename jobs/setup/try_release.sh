@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# The check before a release: try_release.sh bookworm|trixie [TARGET]
+# The check before a release: try_release.sh bookworm|trixie [TARGET...]
 #
 # Makes a bare Debian in a temporary folder (git, make, g++ and ca-certificates, nothing else), clones HEAD into it and runs
-# `make TARGET` there (default: run), as on a machine that has not seen the project. Prints its last lines (all, if it
+# each `make TARGET` (default: run), as on a machine that has not seen the project. Prints its last lines (all, if it
 # fails) and what each part took, ends with its exit status and leaves nothing behind. Root only.
 #
 # The host's certificates, proxies and configuration of pip come along. Environment: CI, as make has it; MIRROR, a Debian mirror other than
 # debootstrap's own; TMPDIR, where 3 GB are free.
 set -uo pipefail
 
-suite=${1:?"usage: try_release.sh bookworm|trixie [TARGET]"}
-target=${2:-run}
+suite=${1:?"usage: try_release.sh bookworm|trixie [TARGET...]"}
+targets=${*:2}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 
 say() { printf 'try_release: %s\n' "$*"; }
@@ -23,7 +23,7 @@ unshare --mount --pid --fork true || stop "no mount and process namespaces here,
 # Runs as the first process of namespaces of its own. When it ends, the kernel ends what it started and unmounts what it mounted;
 # nobody else ever sees the mounts, so removing the folder cannot reach through them.
 try() {
-  local began ready built code name made settings=()
+  local target code name settings=()
   local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip})
   say "making a bare $suite in $system"
   debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
@@ -39,26 +39,30 @@ try() {
     tar -chP --null -T - 2>/dev/null | chroot "$system" tar -xP
   mkdir -p "$system/$HOME"
   git clone -q "$root" "$system/skewbench" || stop "cannot clone $root"
+  say "the system took $SECONDS s; the output grows in $log"
 
-  say "make $target; its output grows in $log"
-  made=$SECONDS began=$(date +%s)
-  env -i HOME="$HOME" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin ${settings[@]+"${settings[@]}"} \
-    chroot "$system" make --no-print-directory -C skewbench "$target" >"$log" 2>&1
-  code=$?
-  ready=$(written "$system/skewbench/build/venv/requirements")  # the last file of set-up
-  built=$(written "$system"/skewbench/build/{bin,tests})
-  tail -n $([ $code = 0 ] && echo 40 || echo +1) "$log"
-  say "make $target on $suite ended with $code: system $made s, set-up $((ready - began)) s, build $((built - ready)) s," \
-    "the rest $(($(date +%s) - built)) s"
-  return $code
+  for target in ${targets:-run}; do
+    SECONDS=0
+    env -i HOME="$HOME" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin ${settings[@]+"${settings[@]}"} \
+      chroot "$system" make --no-print-directory -C skewbench "$target" 2>&1 |
+      while IFS= read -r line; do printf '%4d %s\n' $SECONDS "$line"; done >"$log"
+    code=$?
+    tail -n $([ $code = 0 ] && echo 40 || echo +1) "$log"
+    say "make $target on $suite ended with $code after $SECONDS s: $(phases)"
+    [ $code = 0 ] || return $code
+  done
 }
 
-# When the last file below those of these paths that exist was written: a second, or now if there is none.
-written() { { find "$@" -type f -printf '%Ts\n' 2>/dev/null || true; } | sort -n | tail -n 1 | grep . || date +%s; }
+# The phases' seconds, from the times in front of the log's lines.
+phases() {
+  awk '$2 ~ /^(HEADERS|CXX|LINK)$/ {if (!steps++) ready = $1; built = $1} /[0-9]\] PASSED/ && !row {row = $1}
+    END {printf "set-up %d s, build %d s, the rest %d s%s", ready, built - ready, $1 - built, row ? "; first row after " row " s" : ""}' \
+    "$log"
+}
 
 first="" system=$(mktemp -d) && log=$system/log && chmod 755 "$system" || exit 1  # packages make users, who need their root
-export suite target root system log
-export -f try written say stop
+export suite targets root system log
+export -f try phases say stop
 set -m  # a process group of its own, so that Ctrl-C comes here alone
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP

@@ -22,7 +22,6 @@
 namespace skewbench::train {
 namespace {
 
-
 // Who writes a running file, as its root says.
 struct Owner {
   std::string host, started_utc, job;
