@@ -87,7 +87,7 @@ venv:
 	$(call set_up,all_but_python)
 
 driver:
-	$(call set_up,gtest benchmark tools)
+	$(call set_up,gtest benchmark tools $(if $(filter run,$(MAKECMDGOALS)),,fashion_mnist))
 	+$(LOCAL_MAKE) $(BUILD)/bin/train
 
 deps: ## build the libraries without root, into DEPS=.deps
@@ -110,7 +110,7 @@ uninstall: ## remove it from PREFIX; both take DESTDIR
 ## Train; SWEEP=jobs/sweeps/NAME.toml
 .PHONY: data
 data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH takes your copy
-	$(PYTHON) partitions/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)'
+	$(PYTHON) partitions/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)' --into=$(call quote,$(call absolute,$(DATA)))
 
 .PHONY: sweep status slurm tune report compare table
 SET_DATA = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
@@ -124,7 +124,7 @@ status: venv ## progress of SWEEP, here or in Slurm
 
 slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	$(if $(and $(SWEEP),$(CLUSTER)),,$(error make slurm needs SWEEP=jobs/sweeps/NAME.toml and CLUSTER=jobs/clusters/NAME.toml))
-	$(call set_up,gtest benchmark tools)
+	$(call set_up,gtest benchmark tools fashion_mnist)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/train
 	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' '$(CLUSTER)'); \
 	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train

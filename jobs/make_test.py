@@ -68,8 +68,21 @@ class Make(InAFolder):
         self.assertNotIn("CXX", self.call("make", target, "NVCC=", "WERROR=1"))
         self.assertIn("CXX", self.call("make", target, "COMPUTE=-O1"))
 
+    def test_a_changed_header_compiles_again_in_a_linked_build_folder(self):
+        (self.folder / "scratch").mkdir()
+        (self.folder / "build").symlink_to("scratch")
+        target = "build/obj/kernels/device/cudnn_absent.o"
+        self.call("make", target)
+        self.assertIn("CXX", self.call("make", target, "--assume-new=kernels/device/device.h"))
+
+    def test_an_environment_without_pip_is_kept(self):
+        self.call("make", "venv", "PIP=no", f"PYTHON3={BUILD}/venv/bin/python")
+        for words in ([], ["PIP=no", "PYTHON3=build/venv/bin/python"]):
+            self.assertEqual(self.call("make", "venv", *words, PIP_NO_INDEX="1"), "")
+            self.call("build/venv/bin/python", "-c", "import h5py")
+
     def test_comm_bench_needs_no_onednn(self):
-        plan = self.plan("build/bin/comm_bench")
+        plan = self.plan("build/bin/comm_bench", "--assume-old=build/stamps/members")  # that stamp lists all sources
         self.assertNotIn("dnnl", plan)
         for source in set(re.findall(r"(?<=\s)(?:kernels|comm|bench)/\S+\.cc", plan)):
             self.assertNotRegex((ROOT / source).read_text(encoding="utf-8"), "#include.*dnnl", source)

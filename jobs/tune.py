@@ -13,6 +13,7 @@ command continues after an interruption.
 
 import argparse
 import math
+import os
 import re
 import signal
 import sys
@@ -134,6 +135,8 @@ def act(options):
     owners = file.owners()
     if not owners:
         raise grid.SweepError(f"{options.file} leaves no learning rate to choose: it needs a [tune] table, and cases without 'lr'")
+    if not os.access(file.tuned_path if file.tuned_path.exists() else file.tuned_path.parent, os.W_OK):
+        raise grid.SweepError(f"{file.tuned_path} cannot be written: copy the sweep file to a folder of your own")
     folder = Path(options.results).resolve() / file.table["name"]
     folder.mkdir(parents=True, exist_ok=True)
     plan = grid.Sweep(file.table["name"], options.ranks or file.table.get("ranks"), file.table.get("timeout"))

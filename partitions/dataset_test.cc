@@ -245,7 +245,7 @@ TEST(AgNews, CountsWordsInTheCellsOfTheirHashes) {
            {good + "\"2\",\"a\"\n", "has less than three fields at news 2"},
            {good + "\"2\",\"a\",\"b\",\"c\"", "has more than three fields at news 2"},
            {good + "\"2\",\"a\",\"b", "ends within a field at news 2"},
-           {"2\xc2\xa0,a,b", "holds class '2\\xc2\\xa0' at news 0, expected 1 to 4"},
+           {"2\xc2\xa0,a,b", "holds class '2\\xC2\\xA0' at news 0, expected 1 to 4"},
            {std::string("\xff\xfe\"\0", 4), "holds zero bytes, as UTF-16 text does: save it as UTF-8"},
            {"", "holds no news"}}) {
     folder.write("train.csv", bytes);

@@ -107,12 +107,12 @@ def binary_records(dataset, path, content):
     return b"".join(bytes(labels) + image.tobytes() for image, *labels in zip(batch["data"], *(batch[key] for key in dataset.label_keys)))
 
 
-def fetch(name, source, mirror):
+def fetch(name, source, mirror, into):
     """Installs a set, completely or not at all, and says where it is."""
     if name not in SETS:
         raise FetchError(f"DATASET must be {' or '.join(SETS)}" + f", not '{name}'; partitions/README.md covers the others" * bool(name))
     dataset = SETS[name]
-    target = user_folder() / dataset.folder
+    target = Path(into or user_folder()) / dataset.folder
     if is_present := target.exists() and any(target.iterdir()):
         try:
             for batch, (checksum, _) in dataset.batches.items():
@@ -127,7 +127,8 @@ def fetch(name, source, mirror):
             for path, content in batches(dataset, source, mirror):
                 (staged / f"{path.stem}.bin").write_bytes(binary_records(dataset, path, content))
             staged.rename(target)
-    print(f"{name} is {'already ' * is_present}in {target}, with its checksums verified; --dataset {name} finds it there")
+    options = f"--dataset {name}" + (f" --data {into}" if into else "")
+    print(f"{name} is {'already ' * is_present}in {target}, with its checksums verified; {options} finds it there")
 
 
 def main(arguments):
@@ -135,9 +136,11 @@ def main(arguments):
     parser.add_argument("dataset", help=" or ".join(SETS))
     parser.add_argument("--from", dest="source", help="archive or unpacked folder to use instead, of the binary or the Python version")
     parser.add_argument("--mirror", help=f"URL of the folder with the archives [{AUTHORS}]")
+    parser.add_argument("--into", help=f"folder of data sets [{user_folder()}]".replace("%", "%%"))
     options = parser.parse_args(arguments)
     try:
-        fetch(options.dataset, Path(os.path.expanduser(options.source)) if options.source else None, options.mirror or AUTHORS)
+        fetch(options.dataset, Path(os.path.expanduser(options.source)) if options.source else None, options.mirror or AUTHORS,
+              options.into)
     except FetchError as error:
         sys.exit(f"data: {error}")
     except OSError as error:

@@ -28,7 +28,7 @@ def read_image(path):
             turn = None
             with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
                 turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation))
-            if image.has_transparency_data:
+            if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
                 changes.append("read without their transparency")
             if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
                 raise ValueError("signed, 32-bit and floating-point pixels have no standard range")

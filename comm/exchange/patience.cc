@@ -14,6 +14,7 @@
 #include <tuple>
 
 #include "comm/exchange/progress_beacon.h"
+#include "kernels/device/host_wait.h"
 
 namespace skewbench::exchange {
 
@@ -129,6 +130,7 @@ void Watch::watch(clockid_t main_thread_clock) const {
   double seconds = 0, since_received = 0, since_sent = 0;
   while (true) {
     const int64_t processor_time = nanoseconds_on(main_thread_clock);
+    const uint64_t device_waits = device::HostWait::count;
     const bool is_end = is_told_within(interval);
     if (is_over_) return;
     Sight sight = look(/*asks_all=*/is_end, last);  // else a wait that began since the last look is left alone
@@ -137,8 +139,9 @@ void Watch::watch(clockid_t main_thread_clock) const {
     if (is_end) end(sight, seconds, 128 + SIGTERM);
     since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
     since_sent += interval;
+    const bool is_stuck_on_device = device_waits % 2 == 1 && device_waits == device::HostWait::count;
     // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
-    const bool makes_progress = seconds == 0 && nanoseconds_on(main_thread_clock) > processor_time;
+    const bool makes_progress = seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
     if (patience_ > 0 && is_connected_ && makes_progress && since_sent >= patience_ / 4) {
       beacon_->send();
       since_sent = 0;

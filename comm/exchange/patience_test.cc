@@ -12,6 +12,7 @@
 
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/progress_beacon.h"
+#include "kernels/device/host_wait.h"
 
 namespace skewbench::exchange {
 namespace {
@@ -91,6 +92,11 @@ TEST(Patience, LastsWhileAnotherRankComputes) { EXPECT_EXIT(wait_beside(compute,
 
 TEST(Patience, EndsWhenTheOtherRankWaitsOrIsBlocked) {
   EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
+  const auto spin_on_device = [] {
+    const device::HostWait waiting;
+    compute();
+  };
+  EXPECT_EXIT(wait_beside(spin_on_device, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
   EXPECT_EXIT(wait_beside([] { pause(); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
 }
 

@@ -15,8 +15,6 @@ root=$(cd "$here/../.." && pwd)
 cxx=${CXX:-g++}
 mpicxx=${MPICXX:-mpicxx}
 deps=${DEPS:-}
-data=/usr/share/datasets/fashion-mnist
-[ ! -d "$deps/share/datasets/fashion-mnist" ] || data=$deps/share/datasets/fashion-mnist
 log=$build/setup.log
 requirements=$root/analysis/requirements.txt
 mkdir -p "$build" || exit 1
@@ -95,7 +93,7 @@ probe() {
     fmt) links "$cxx" fmt/format.h -lfmt ;;
     zlib) links "$cxx" zlib.h -lz ;;
     fashion_mnist) images ;;
-    python) [ "${PIP:-}" = no ] || find_python ;;
+    python) [ "${PIP:-}" = no ] || [ -e "$build/venv/requirements" ] || find_python ;;
     slurm) daemons ;;
   esac
 }
@@ -116,11 +114,11 @@ daemons() {
   done
 }
 
+# The places are those of partitions/data_folder.h.
 images() {
-  local name
-  for name in {train,t10k}-{images-idx3,labels-idx1}-ubyte; do
-    [ -r "$data/$name.gz" ] || [ -r "$data/$name" ] || { echo "not found in $data"; return 1; }
-  done
+  local places=(${deps:+"$deps/share"} "${XDG_DATA_HOME:-${HOME:-}/.local/share}/skewbench" /usr/local/share /usr/share)
+  [ -n "$(find -L "${places[@]/%//datasets}" -maxdepth 3 -ipath '*fashion*/train-images*' -print -quit 2>/dev/null)" ] ||
+    { echo "not found; DATA=DIR names its folder"; return 1; }
 }
 
 # Sets `missing` to the parts that are not there, with `reasons`. Fails if one of them is needed.
@@ -158,7 +156,7 @@ give_up() {
   printf 'With root, on Debian or Ubuntu:\n  sudo apt-get install%s\nWithout root:\n' "$names"
   [ -z "$modules" ] || echo "  module load gcc openmpi python   # as your cluster names them"
   [ -z "$libraries" ] || echo "  make deps ONLY='${libraries# }'${deps:+ DEPS='$deps'}"
-  echo "Then repeat your command."
+  echo "Then repeat your command${libraries:+; DEPS=DIR names libraries that are built already}."
   exit 1
 } >&2
 
@@ -181,24 +179,29 @@ install_missing() {
 # add FILE: installs the packages that FILE pins. A copy of FILE in the environment marks them as complete.
 add() {
   local stamp=$build/venv/$(basename "$1" .txt)
-  [ "${PIP:-}" != no ] && ! cmp -s "$1" "$stamp" || return 0
+  [ "${PIP:-}" != no ] && [ -e "$build/venv/pyvenv.cfg" ] && ! cmp -s "$1" "$stamp" || return 0
   say "installing ${1#"$root"/} into $build/venv"
   "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input --no-compile --prefer-binary -r "$1" >>"$log" 2>&1 ||
     stop "pip failed: $(grep -E '^ERROR' "$log" | tail -n1) (log: $log); without a network, PIP=no uses the packages of PYTHON3=PATH"
   cp "$1" "$stamp"
 }
 
+# A complete environment is kept. With PIP=no it is only a script that starts a Python of modules, conda or Spack.
 make_environment() {
   local python
-  if [ "${PIP:-}" = no ]; then  # the packages come from modules, conda or Spack
-    python=$(command -v "${PYTHON3:-python3}") || stop "there is no ${PYTHON3:-python3}"
-    PYTHONPATH=$python_path "$python" -c 'import numpy, h5py, matplotlib, PIL' 2>>"$log" || stop "$python: $(tail -n1 "$log")"
-    rm -rf "$build/venv" && mkdir -p "$build/venv/bin"
-    printf '#!/usr/bin/env bash\nPYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}%q exec %q "$@"\n' "$python_path" "$python" >"$build/venv/bin/python"
-    chmod +x "$build/venv/bin/python"
-  elif [ ! -e "$build/venv/requirements" ] || ! "$build/venv/bin/python" -c '' 2>/dev/null; then
-    python=$(find_python) || stop "$python"
-    "$python" -m venv --clear "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
+  if [ ! -e "$build/venv/requirements" ] || ! "$build/venv/bin/python" -c '' 2>/dev/null; then
+    rm -rf "$build/venv"
+    if [ "${PIP:-}" = no ]; then
+      python=$(command -v "${PYTHON3:-python3}") || stop "there is no ${PYTHON3:-python3}"
+      PYTHONPATH=$python_path "$python" -c 'import numpy, h5py, matplotlib, PIL' 2>>"$log" || stop "$python: $(tail -n1 "$log")"
+      mkdir -p "$build/venv/bin"
+      printf '#!/usr/bin/env bash\nPYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}%q exec %q "$@"\n' "$python_path" "$(realpath -s "$python")" \
+        >"$build/venv/bin/python"
+      chmod +x "$build/venv/bin/python" && touch "$build/venv/requirements"
+    else
+      python=$(find_python) || stop "$python"
+      "$python" -m venv "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
+    fi
   fi
   add "$requirements"
 }

@@ -4,6 +4,7 @@
 
 #include "kernels/base/error.h"
 #include "kernels/device/cuda_check.h"
+#include "kernels/device/host_wait.h"
 
 namespace skewbench::device {
 
@@ -100,6 +101,7 @@ void copy_to_device(void* device, const void* host, int64_t bytes, Stream stream
   if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(device, host, static_cast<std::size_t>(bytes), cudaMemcpyHostToDevice, stream));
 }
 void copy_to_host(void* host, const void* device, int64_t bytes, Stream stream) {
+  const HostWait waiting;
   if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(host, device, static_cast<std::size_t>(bytes), cudaMemcpyDeviceToHost, stream));
 }
 void copy_on_device(void* to, const void* from, int64_t bytes, Stream stream) {
@@ -108,7 +110,10 @@ void copy_on_device(void* to, const void* from, int64_t bytes, Stream stream) {
 void fill_bytes(void* device, int value, int64_t bytes, Stream stream) {
   if (bytes > 0) CUDA_CALL(cudaMemsetAsync(device, value, static_cast<std::size_t>(bytes), stream));
 }
-void wait(Stream stream) { CUDA_CALL(cudaStreamSynchronize(stream)); }
+void wait(Stream stream) {
+  const HostWait waiting;
+  CUDA_CALL(cudaStreamSynchronize(stream));
+}
 
 OwnedStream::OwnedStream() { CUDA_CALL(cudaStreamCreateWithFlags(&stream_, cudaStreamNonBlocking)); }
 OwnedStream::~OwnedStream() { (void)cudaStreamDestroy(stream_); }
@@ -117,7 +122,10 @@ Event::Event() { CUDA_CALL(cudaEventCreate(&event_)); }
 Event::~Event() { (void)cudaEventDestroy(event_); }
 void Event::record(Stream stream) { CUDA_CALL(cudaEventRecord(event_, stream)); }
 void Event::hold(Stream stream) { CUDA_CALL(cudaStreamWaitEvent(stream, event_, 0)); }
-void Event::wait() { CUDA_CALL(cudaEventSynchronize(event_)); }
+void Event::wait() {
+  const HostWait waiting;
+  CUDA_CALL(cudaEventSynchronize(event_));
+}
 double Event::seconds_since(Event& start) {
   float milliseconds = 0;
   CUDA_CALL(cudaEventElapsedTime(&milliseconds, start.event_, event_));
