@@ -124,7 +124,7 @@ class Install(InAFolder):
     def test_a_moved_prefix_trains_and_reports_and_is_removed(self):
         self.call("jobs/setup/install_programs.sh", self.folder / "staged", BUILD, *PROGRAMS, cwd=ROOT)
         prefix = (self.folder / "staged").rename(self.folder / "prefix")
-        command = prefix / "bin/skewbench"
+        command = prefix / "bin" / "skewbench"
         for words in ([], *([name] for name in PROGRAMS)):
             self.assertEqual(self.call(command, *words, "--version"), f"skewbench {VERSION}\n")
 
