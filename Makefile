@@ -12,7 +12,7 @@ unexport PYTHONSAFEPATH PYTHONPATH
 
 comma := ,
 quote  = '$(subst ','\'',$(1))'
-is_on  = $(filter-out 0 no No NO false False FALSE off Off OFF,$(1))
+is_on  = $(filter-out 0 n N no No NO false False FALSE off Off OFF,$(1))
 # Paths may hold blanks, which $(abspath) would split. Some shells leave the ~ of NAME=~/folder to us.
 absolute = $(if $(filter ~%,$(firstword $(1))),$(patsubst ~%,$(HOME)%,$(1)),$(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1))
 $(foreach switch,SANITIZE DRY_RUN AGAIN V,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
@@ -116,23 +116,23 @@ data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH takes your copy
 SET_DATA = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 sweep: driver ## run or resume SWEEP; AGAIN=all|PATTERN reruns old results
 	$(if $(SWEEP),,$(error make sweep needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/sweep.py run '$(SWEEP)' --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again '$(AGAIN)')
+	$(PYTHON) jobs/sweep.py run $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again $(call quote,$(AGAIN)))
 
 status: venv ## progress of SWEEP, here or in Slurm
 	$(if $(SWEEP),,$(error make status needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/sweep.py status '$(SWEEP)' --build $(BUILD)
+	$(PYTHON) jobs/sweep.py status $(call quote,$(SWEEP)) --build $(BUILD)
 
 slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	$(if $(and $(SWEEP),$(CLUSTER)),,$(error make slurm needs SWEEP=jobs/sweeps/NAME.toml and CLUSTER=jobs/clusters/NAME.toml))
 	$(call set_up,gtest benchmark tools fashion_mnist)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/train
-	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' '$(CLUSTER)'); \
+	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' $(call quote,$(CLUSTER))); \
 	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train
-	$(PYTHON) jobs/slurm.py '$(SWEEP)' '$(CLUSTER)' --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
+	$(PYTHON) jobs/slurm.py $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
 
 tune: driver ## choose the learning rates of SWEEP
 	$(if $(SWEEP),,$(error make tune needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/tune.py '$(SWEEP)' --build $(BUILD) $(SET_DATA)
+	$(PYTHON) jobs/tune.py $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA)
 
 .PHONY: claims
 claims: driver ## test the papers' claims; CLAIM=NAME chooses one
@@ -145,12 +145,12 @@ run report compare table: export SKEWBENCH_BUILD = $(BUILD)
 how = $(if $(METRIC),--metric $(METRIC)) $(if $(CLOCK),--clock $(CLOCK))
 report: venv ## table, figures and report of SWEEP; METRIC=, CLOCK=
 	$(present_driver)
-	$(PYTHON) -m analysis.report --sweep '$(or $(SWEEP),jobs/sweeps/first.toml)' $(how)
+	$(PYTHON) -m analysis.report --sweep $(call quote,$(or $(SWEEP),jobs/sweeps/first.toml)) $(how)
 
 compare: venv ## the same for RUNS="a.h5 b.h5 folder", into OUT=DIR
 	$(if $(RUNS),,$(error make compare needs RUNS="FILE.h5 FOLDER ..."))
 	$(present_driver)
-	$(PYTHON) -m analysis.report --runs $(RUNS) $(if $(OUT),--out '$(OUT)') $(how)
+	$(PYTHON) -m analysis.report --runs $(RUNS) $(if $(OUT),--out $(call quote,$(OUT))) $(how)
 
 .PHONY: tables
 tables: venv ## list the published tables and what each costs
@@ -164,7 +164,7 @@ table: venv ## published and own values of TABLE=NAME
 .PHONY: compare-comm
 compare-comm: venv ## two results of comm_bench: A=FILE.h5 B=FILE.h5
 	$(if $(and $(A),$(B)),,$(error make compare-comm needs A=FILE.h5 and B=FILE.h5))
-	$(PYTHON) -m analysis.compare_comm '$(A)' '$(B)'
+	$(PYTHON) -m analysis.compare_comm $(call quote,$(A)) $(call quote,$(B))
 
 ## Measure
 .PHONY: bench-train

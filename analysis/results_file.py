@@ -202,7 +202,10 @@ def _open(path, unfinished):
             return _open_growing(path)
         except OSError:
             pass  # its flags were cleared since: an ordinary file
-    return h5py.File(path, "r")
+    try:
+        return h5py.File(path, "r")
+    except BlockingIOError as error:
+        raise BlockingIOError(error.errno, "it is open for writing in another program") from None
 
 
 def _open_growing(path):

@@ -77,7 +77,17 @@ class Fetch(InOwnHome):
         self.assertIn(f"cifar100 is in {self.target}", self.fetch(mirror))
         self.assertIn("is already in", self.fetch(mirror))
         self.write(self.target / "test.bin", b"edited")
-        self.assertRaisesRegex(SystemExit, "is damaged .*test.bin.*remove it", self.fetch, mirror)
+        self.assertRaisesRegex(SystemExit, "cannot be used .*test.bin.*move it away", self.fetch, mirror)
+
+    def test_another_folder_leaves_home_alone_and_may_hold_the_unpacked_archive(self):
+        self.target, into = self.home / "scratch/cifar-100", f"--into={self.home}/scratch"
+        self.fetch(self.serve(self.archive), into)
+        self.assertFalse(fetch.user_folder().exists())
+        shutil.rmtree(self.target)
+        shutil.copytree(self.home / "cifar-100-binary", self.target / "cifar-100-binary")
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            fetch.main(["cifar100", into])
+        self.assertIn("is already in", output.getvalue())
 
     def test_failures_leave_nothing(self):
         self.write("cifar-100-python/test", pickle.dumps("other content"))

@@ -96,6 +96,15 @@ def mpi_library(program):
     return _which(_LIBRARIES, _output("ldd", str(program)))
 
 
+def _site_forbids_oversubscription():
+    """Whether Open MPI's settings do. --oversubscribe would then be an error, even for ranks that fit."""
+    settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
+    for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
+        with contextlib.suppress(OSError):
+            settings += Path(os.path.expanduser(path)).read_text(errors="replace").splitlines()
+    return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
+
+
 class Launcher:
     """A command that starts ranks, of a known kind."""
 
@@ -111,7 +120,7 @@ class Launcher:
         if self.kind == OPENMPI:
             stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()  # the user's choices stay
             fits = ranks * threads <= cores()
-            if "oversubscribe" not in " ".join(self.command[1:]).lower():
+            if "oversubscribe" not in " ".join(self.command[1:]).lower() and not _site_forbids_oversubscription():
                 line += ["--oversubscribe"]  # slots must not decide: a Slurm task with many cores is one slot
             if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
                 binds = bind and fits and _owns_cpuset()

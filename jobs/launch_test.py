@@ -64,6 +64,9 @@ class Machines(unittest.TestCase):
         step = {"SLURM_NODELIST": "alias", "SLURMD_NODENAME": "alias", "SLURM_STEP_NUM_TASKS": "4", "SLURM_PROCID": "0"}
         self.train("--ranks", "1", **ONE_TASK | step)
 
+    def test_a_site_that_forbids_oversubscription(self):
+        self.train(OMPI_MCA_rmaps_base_no_oversubscribe="1")
+
     def test_ranks_and_result_follow_a_quota(self):
         for files in ("echo 150000 100000 >$g/cpu.max", "echo 50000 >$g/cpu.cfs_quota_us; echo 100000 >$g/cpu.cfs_period_us"):
             self.assert_one_core(prefix=self.with_mounts(f"g=/sys/fs/cgroup; mount -t tmpfs none $g; {files}"))

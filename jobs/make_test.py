@@ -135,7 +135,8 @@ class Install(InAFolder):
         (result,) = self.folder.glob("results/runs/tiny/*.h5")
         with h5py.File(result) as file:
             self.assertEqual(file["environment"].attrs["version"], VERSION)
-        self.assertIn("results/runs/tiny/report.html", self.call(command, "report", "tiny.toml", PYTHONSAFEPATH="1"))
+        self.assertIn("results/runs/tiny/report.html", self.call(command, "report", "METRIC=worst", "SWEEP=tiny.toml", PYTHONSAFEPATH="1"))
+        (self.folder / "argparse.py").write_text("raise SystemExit(1)")
         self.assertIn("relaysum-table2", self.call(command, "tables"))
         self.assertIn(f"--chdir='{self.folder}'",
                       self.call(command, "slurm", "jobs/sweeps/first.toml", "jobs/clusters/cpu.toml", "--dry-run"))

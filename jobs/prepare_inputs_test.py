@@ -65,6 +65,11 @@ class Inputs(PrepareCase):
             self.assertRegex(self.prepared("--size", "8", out=encoding), "1 annotated images that are missing.*\n.*1 folders beside")
             self.assertEqual(self.read("test/labels", encoding).tolist(), [1, 0])
 
+    def test_longer_split_names_an_untested_class_and_12_bit_images(self):
+        for name in ("seg_train/a", "seg_train/b", "seg_test/a"):
+            self.add(f"{name}/0.png", Image.fromarray(np.full((8, 8), 4095, np.uint16)))
+        self.assertRegex(self.prepared("--size", "8"), "(?s)classes: a, b\n.*no test image .* such as b.*3 images were left nearly black")
+
     def test_a_moved_program_starts_through_a_link(self):
         build = self.folder / "with blank/build"
         (build / "bin").mkdir(parents=True)

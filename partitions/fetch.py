@@ -78,11 +78,11 @@ def archive_batches(dataset, name, file):
                 yield Path(member.name), archive.extractfile(member).read()
 
 
-def batches(dataset, source, mirror):
-    """Yields (path, content) of each batch in a folder, in an archive or, without a `source`, in the download."""
+def batches(dataset, source, mirror=None, scratch=None):
+    """Yields (path, content) of each batch in a folder, in an archive or, without a `source`, in a download into `scratch`."""
     if source is None:
         url = f"{mirror.rstrip('/')}/{dataset.folder}-binary.tar.gz"
-        with tempfile.TemporaryFile(dir=user_folder()) as file:
+        with tempfile.TemporaryFile(dir=scratch) as file:
             download(url, file)
             yield from archive_batches(dataset, url, file)
     elif source.is_dir():
@@ -115,16 +115,18 @@ def fetch(name, source, mirror, into):
     target = Path(into or user_folder()) / dataset.folder
     if is_present := target.exists() and any(target.iterdir()):
         try:
-            for batch, (checksum, _) in dataset.batches.items():
-                verify(f"{batch}.bin", [(target / f"{batch}.bin").read_bytes()], "sha1", checksum)
+            for path, content in batches(dataset, target):
+                binary_records(dataset, path, content)
+                if not path.suffix:
+                    raise FetchError(f"{path} is of the Python version, which FROM= converts")
         except (FetchError, OSError) as error:
-            raise FetchError(f"{target} is damaged ({error}): remove it and try again") from None
+            raise FetchError(f"{target} cannot be used ({error}): move it away and try again") from None
     else:
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix=".partial-", dir=target.parent) as private:
             staged = Path(private) / dataset.folder  # gets the user's usual permissions
             staged.mkdir()
-            for path, content in batches(dataset, source, mirror):
+            for path, content in batches(dataset, source, mirror, private):
                 (staged / f"{path.stem}.bin").write_bytes(binary_records(dataset, path, content))
             staged.rename(target)
     options = f"--dataset {name}" + (f" --data {into}" if into else "")

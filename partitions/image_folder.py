@@ -10,6 +10,7 @@ A folder inside a class folder names a group, such as a user or a place.
 
 import codecs
 import collections
+import itertools
 import os
 from pathlib import Path
 
@@ -21,6 +22,15 @@ SYSTEM_NAMES = {"__macosx", "__pycache__", "@eadir", "@recycle", "#recycle", "#s
 
 # `path` is relative to the folder. `index` is the position in an archive, or None if the file is the image.
 Sample = collections.namedtuple("Sample", "path label group index", defaults=(-1, None))
+
+
+def _split_folders(names):
+    """Returns the training and the test folder, or None for each. Longer names count in pairs, such as seg_train and seg_test."""
+    folders = {name.lower(): name for name in names}
+    for test, train, name in itertools.product(TEST_FOLDERS, TRAIN_FOLDERS, sorted(folders, key=len)):
+        if train in name and name.replace(train, test) in folders:
+            return folders[name], folders[name.replace(train, test)]
+    return next((folders[name] for name in TRAIN_FOLDERS if name in folders), None), None
 
 
 class ImageFolder:
@@ -82,8 +92,7 @@ class ImageFolder:
 
     def _add_images(self):
         top = self._by_folder(sorted(self._walk("", [self.root.resolve()])), 0)
-        train, test = (next((name for wanted in names for name in top if name.lower() == wanted), None)
-                       for names in (TRAIN_FOLDERS, TEST_FOLDERS))
+        train, test = _split_folders(top)
         if train and not test:
             if len(top) == 1 or all(path.count("/") > 1 for path in top[train]):
                 raise DataError(f"{self.root} has a folder {train}, but no images in val or test; --from {self.root / train} splits it")

@@ -35,6 +35,8 @@ def read_image(path):
             if image.mode.startswith("I"):  # convert() would clip; for 16-bit colour, Pillow itself keeps the high byte
                 image = Image.fromarray((np.asarray(image) >> 8).astype(np.uint8))
                 changes.append("scaled from 16-bit grey to 8 bits")
+                if 0 < image.getextrema()[1] < 16:
+                    changes.append("left nearly black by that, since they use at most 12 of the 16 bits")
             image = image.convert("RGB")
     except Image.UnidentifiedImageError:
         raise DataError(f"{path} is damaged or in none of the formats {', '.join(FORMATS)}") from None

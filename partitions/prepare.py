@@ -246,6 +246,9 @@ def prepare(options):
     folder = ImageFolder(options.folder, options.resize)
     print(f"{len(folder.train)} images for training and {len(folder.test)} for testing, of {len(folder.classes)} classes"
           + f" and {len(folder.groups)} groups" * (len(folder.groups) > 1), *folder.omissions(), sep="\n")
+    print("classes: " + ", ".join(folder.classes[:6]) + ", ..." * (len(folder.classes) > 6))
+    if untested := sorted({sample.label for sample in folder.train} - {sample.label for sample in folder.test}):
+        print(f"WARNING: no test image for {len(untested)} of the classes, such as {folder.classes[untested[0]]}")
     if len(folder.classes) == 1:
         print(f"WARNING: {folder.classes[0]} is the only class; --from should name the folder that holds the class folders")
     path, keys = Path(f"{options.out}.partial"), source_keys(folder, options)

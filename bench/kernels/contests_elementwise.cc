@@ -1,5 +1,7 @@
 // One pass over vectors: ReLU, addition, the weighted sum of parameters, the update, the distance of two. Equal to the reference to the
 // bit, but oneDNN's, whose order of operations is its own.
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include <memory>

@@ -96,8 +96,9 @@ build_zlib() {
   make libz.a install >make.log 2>&1
 }
 
-# The C library alone, for programs of one process. h5py's compressed images need zlib.
+# The C library alone, for programs of one process. h5py's compressed images need zlib. GCC 14 refuses its implicit int.
 build_hdf5() {
+  export CFLAGS="${CFLAGS:-} -Wno-implicit-int"
   ./configure --prefix="$prefix" --with-zlib="$prefix" --disable-shared --with-pic --disable-hl --disable-tests --disable-tools \
     --enable-build-mode=production >configure.log 2>&1
   make -C src -j"$(nproc)" install >make.log 2>&1

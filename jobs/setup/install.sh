@@ -8,6 +8,7 @@
 # Environment: CXX, MPICXX, NVCC, DEPS, DATA, PYTHON3, APT, PIP and CI as in README.md. OPTIONAL lists the parts that the caller can do
 # without; `tools` stands for what only tests use, `all_but_python` for all others.
 set -uo pipefail
+shopt -s extglob
 
 build=${1:?"usage: install.sh BUILD"}
 here=$(cd "$(dirname "$0")" && pwd)
@@ -129,7 +130,7 @@ look() {
     why=$(probe "$part") && continue
     missing+=("$part")
     why=$(grep -m1 -i -E 'error|missing|not found|cannot|no ' <<<"$why" || head -n1 <<<"$why")
-    reasons[$part]=${why##*error }
+    reasons[$part]=${why##*error?(:) }
     is_optional "$part" || status=1
   done
   rm -f "$build/probe$$"
