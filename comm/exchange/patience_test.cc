@@ -103,8 +103,11 @@ TEST(Patience, EndsWhenTheOtherRankWaitsOrIsBlocked) {
 TEST(Told, ToEndWhileItWaits) {
   const auto end = [](const std::vector<Missing>& missing) {
     Rank rank(0);
-    kill(getpid(), SIGTERM);
-    wait_for(missing);
+    const auto signal_once = [is_sent = false]() mutable {  // inside the wait, or the watch may look before it begins
+      if (!is_sent && activity.waits % 2 == 1) is_sent = kill(getpid(), SIGTERM) == 0;
+      return false;
+    };
+    wait_until(signal_once, [&] { return missing; });
   };
   EXPECT_EXIT(end({{4, 9, 8, /*is_sent=*/true}, {3, 4, 8}, {3, 4, 5}}), testing::ExitedWithCode(kTold),
               "412: worker 4 waits for worker 3 \\(edge 3 -> 4, 13 bytes missing\\), "

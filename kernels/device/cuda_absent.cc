@@ -4,7 +4,7 @@
 
 namespace skewbench::device {
 
-std::string why_unusable() { return "this program was built without CUDA; 'make build' adds it where nvcc is installed"; }
+std::string why_unusable() { return "this program was built without CUDA; use 'make build' with nvcc"; }
 
 [[noreturn]] static void refuse_without_cuda() { fail("{}", why_unusable()); }
 
