@@ -94,6 +94,19 @@ SKEWBENCH_INLINE Int<N> widen(Byte<N> value) {
   return __builtin_convertvector(value, Int<N>);
 }
 
+/// Integers from 0 to 255 to bytes. Without AVX-512 GCC 12 converts them one by one.
+template <int N>
+SKEWBENCH_INLINE Byte<N> narrow(Int<N> value) {
+#ifdef __AVX2__
+  if constexpr (N == 8) {
+    const auto all = reinterpret_cast<__m256i>(value);
+    const __m128i words = _mm_packs_epi32(_mm256_castsi256_si128(all), _mm256_extracti128_si256(all, 1));
+    return reinterpret_cast<Byte<N>>(_mm_cvtsi128_si64(_mm_packus_epi16(words, words)));
+  }
+#endif
+  return __builtin_convertvector(value, Byte<N>);
+}
+
 /// Bit i is the highest bit of byte i.
 SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
 #ifdef __AVX2__

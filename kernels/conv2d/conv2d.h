@@ -87,14 +87,17 @@ struct OwnVersion {
   void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias, bool relu, float* y);
   /// x, dy -> dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
-  bool has_backward_input = false;  ///< at stride 1: forward() of dy with the turned filter wins, too
-  double error = 4;                 ///< at most, in epsilons of the sum of the terms' magnitudes; above 4 small integers are not exact
+  bool turns_filter = false;  ///< at stride 1: forward() of dy with the turned filter wins, too
+  double error = 4;           ///< at most, in epsilons of the sum of the terms' magnitudes; above 4 small integers are not exact
+  /// dy and the KRSC filter -> dx [n,h,w,c], overwritten. Null: forward() with the turned filter, or oneDNN.
+  void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;
 };
 
 extern const OwnVersion few_channels;  ///< conv2d_few_channels.cc
 extern const OwnVersion winograd_2x2;  ///< conv2d_winograd.cc
 extern const OwnVersion winograd_4x4;
 extern const OwnVersion register_blocks;  ///< conv2d_register_blocks.cc
+extern const OwnVersion sample_lanes;     ///< conv2d_sample_lanes.cc
 
 /// Which of them Host takes for a shape; null: oneDNN.
 const OwnVersion* own_version(const Problem& problem);

@@ -93,7 +93,7 @@ AlignedVector<float> turn_filter(const Problem& problem, const float* filter) {
 }  // namespace
 
 const OwnVersion* own_version(const Problem& problem) {
-  for (const OwnVersion* version : {&few_channels, &winograd_4x4, &winograd_2x2, &register_blocks})
+  for (const OwnVersion* version : {&few_channels, &winograd_4x4, &winograd_2x2, &register_blocks, &sample_lanes})
     if (version->takes(problem)) return version;
   return nullptr;
 }
@@ -225,7 +225,8 @@ void Host::backward_input(int64_t n, const float* dy, float* dx) {
   REQUIRE(n > 0, "convolution: batch size {} must be positive", n);
   REQUIRE(state.needs_input_gradient, "convolution: backward_input() of a layer that was made without an input gradient");
   REQUIRE(state.filter, "convolution: backward_input() before set_filter()");
-  if (state.own && state.own->has_backward_input) {
+  if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, n, dy, state.filter, dx);
+  if (state.own && state.own->turns_filter) {
     const Problem turned = turned_problem(state.problem);
     if (!state.own_turned_current) state.own->lay_out_filter(turned, turn_filter(state.problem, state.filter).data(), state.own_turned);
     state.own_turned_current = true;

@@ -150,6 +150,12 @@ const Case kCases[] = {
     {1, {13, 19, 3, 16, 1, 1, 1, 0}},
     {32, {7, 7, 1, 16, 3, 3, 1, 1}},
     {1, {6, 40, 4, 16, 2, 3, 1, 1}},
+    // samples in lanes: LeNet-5; full and partial groups of eight, odd channels, rows shorter than a transposed block
+    {9, {28, 28, 1, 6, 5, 5, 1, 2}},
+    {16, {14, 14, 6, 16, 5, 5, 1, 0}},
+    {13, {9, 11, 3, 7, 5, 5, 2, 1}},
+    {8, {2, 3, 1, 1, 5, 5, 1, 2}},
+    {1, {12, 12, 7, 15, 5, 5, 1, 4}},
     // batches, and inner layers of the networks
     {8, {14, 14, 8, 8, 3, 3, 1, 1}},
     {32, {4, 4, 16, 16, 3, 3, 1, 1}},

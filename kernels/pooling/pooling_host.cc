@@ -70,7 +70,7 @@ SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps
   auto number = [&](int64_t r, int64_t s) __attribute__((always_inline)) { return broadcast<Int>(int32_t(r * problem.window + s)); };
   auto save = [&](Float best, Int winning_tap) __attribute__((always_inline)) {
     store(y, best);
-    if (winner) store(winner, __builtin_convertvector(winning_tap, lanes::Byte<N>));
+    if (winner) store(winner, lanes::narrow<N>(winning_tap));
   };
   if constexpr (kWindow > 0) {
     // Without NaN: the maximum first, then the first tap that equals it. Nothing but the maximum waits for another tap.
@@ -117,10 +117,50 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   store(y, total / broadcast<Float>(float(rows.count() * columns.count())));
 }
 
+/// The most common pooling: 2x2 maxima that tile the image, with channels in one block of eight or in whole ones.
+/// A batch is then one tall image.
+bool halves(const Problem& problem) {
+  return problem.kind == Kind::max && problem.window == 2 && problem.stride == 2 && problem.pad == 0 &&
+         problem.h % 2 + problem.w % 2 == 0 && (problem.c < 8 || problem.c % 8 == 0);
+}
+
+/// Calls visit(offset in the output, offset of its window in the input, lanes) for all outputs of `row`, in order. A block of fewer channels
+/// runs over into the next pixels, which are written after it. The end of the array has no room for that and takes single channels.
+template <class Visit>
+SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent, int64_t c, Visit visit) {
+  const int64_t size = q_extent * c;
+  for (int64_t out = row * size, in = 4 * out; out < (row + 1) * size; out += c, in += 2 * c)
+    if (out + c + 8 <= rows * size)
+      for (int64_t first = 0; first < c; first += 8) visit(out + first, in + first, std::integral_constant<int, 8>());
+    else
+      for (int64_t first = 0; first < c; ++first) visit(out + first, in + first, std::integral_constant<int, 1>());
+}
+
+[[gnu::flatten]] void forward_halving(Problem problem, int64_t n, const float* x, float* y, uint8_t* workspace) {
+  const int64_t rows = n * problem.h / 2;
+  for (int64_t row = 0; row < rows; ++row)
+    for_halved_row(row, rows, problem.w / 2, problem.c, [&](int64_t out, int64_t in, auto width) {
+      max_of_window<2, width>(problem, x + in, {0, 0, 2}, {0, 0, 2}, y + out, workspace ? workspace + out : nullptr);
+    });
+}
+
+[[gnu::flatten]] void backward_halving(Problem problem, int64_t n, const float* dy, const uint8_t* workspace, float* dx) {
+  const int64_t rows = n * problem.h / 2, c = problem.c;
+  for (int64_t row = 0; row < rows; ++row)
+    for (int32_t r = 0; r < 2; ++r)
+      for_halved_row(row, rows, problem.w / 2, c, [&](int64_t out, int64_t in, auto width) {
+        using Float = lanes::Float<width>;
+        const lanes::Int<width> winner = lanes::widen<width>(load<lanes::Byte<width>>(workspace + out));
+        const Float slope = Float{} + load<Float>(dy + out);  // -0 becomes 0, as in a sum
+        for (int32_t s = 0; s < 2; ++s) store(dx + in + (r * problem.w + s) * c, winner == 2 * r + s ? slope : Float{});
+      });
+}
+
 }  // namespace
 
 void forward_host(const Problem& problem, int64_t n_extent, const float* x, float* y, uint8_t* workspace) {
   check(problem, n_extent);
+  if (halves(problem)) return forward_halving(problem, n_extent, x, y, workspace);
   const int64_t c = problem.c;
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, problem.q(), problem.w);
   if (problem.kind != Kind::max) workspace = nullptr;
@@ -146,6 +186,7 @@ void forward_host(const Problem& problem, int64_t n_extent, const float* x, floa
 void backward_host(const Problem& problem, int64_t n_extent, const float* dy, const uint8_t* workspace, float* dx) {
   check(problem, n_extent);
   REQUIRE(workspace || problem.kind != Kind::max, "pooling: the gradient of a maximum needs the forward pass's workspace");
+  if (halves(problem)) return backward_halving(problem, n_extent, dy, workspace, dx);
   const int64_t c = problem.c, q_extent = problem.q();
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, q_extent, problem.w);
   const auto row_windows = all_windows(rows, problem.h), column_windows = all_windows(columns, problem.w);

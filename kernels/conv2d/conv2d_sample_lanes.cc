@@ -1,0 +1,217 @@
+// Convolution with too few channels to fill a register, as in LeNet-5. Idea: the eight lanes of a register are eight samples.
+//
+// Images are transposed into that form and back. In between, each direction is a matrix product over pixels, taps and output channels.
+// The input under a tap of a pixel lies at the sum of two offsets into the zero-padded image, so no loop knows of edges or strides.
+//
+// Numerics: all sums are in float and in a fixed order. The filter gradient adds its eight lanes last.
+#include "kernels/base/aligned.h"
+#include "kernels/base/lanes.h"
+#include "kernels/conv2d/conv2d.h"
+
+#include <algorithm>
+#include <span>
+#include <vector>
+
+namespace skewbench::conv2d {
+namespace {
+
+using lanes::broadcast;
+using lanes::load;
+using lanes::store;
+
+constexpr int64_t kSamples = 8;
+using Samples = lanes::Float<kSamples>;  // one value of each
+using Offsets = std::vector<int64_t>;
+
+/// to[column * to_pitch + row] = from[row * from_pitch + column]
+void transpose(int64_t rows, int64_t columns, const float* from, int64_t from_pitch, float* to, int64_t to_pitch) {
+#ifdef __AVX2__
+  if (rows >= 8 && columns >= 4) {
+    for (int64_t i = 0; i < rows; i += 8)
+      for (int64_t j = 0; j < columns; j += 4) {
+        const int64_t row = std::min(i, rows - 8), column = std::min(j, columns - 4);  // the last block overlaps
+        const float* const block = from + row * from_pitch + column;
+        __m256 in[4];
+        lanes::unrolled<4>([&](auto r) { in[r] = _mm256_loadu2_m128(block + (r + 4) * from_pitch, block + r * from_pitch); });
+        const __m256 a = _mm256_unpacklo_ps(in[0], in[1]), b = _mm256_unpacklo_ps(in[2], in[3]);
+        const __m256 c = _mm256_unpackhi_ps(in[0], in[1]), d = _mm256_unpackhi_ps(in[2], in[3]);
+        float* const out = to + column * to_pitch + row;
+        store(out, _mm256_shuffle_ps(a, b, 0x44));
+        store(out + to_pitch, _mm256_shuffle_ps(a, b, 0xEE));
+        store(out + 2 * to_pitch, _mm256_shuffle_ps(c, d, 0x44));
+        store(out + 3 * to_pitch, _mm256_shuffle_ps(c, d, 0xEE));
+      }
+    return;
+  }
+#endif
+  for (int64_t row = 0; row < rows; ++row)
+    for (int64_t column = 0; column < columns; ++column) to[column * to_pitch + row] = from[row * from_pitch + column];
+}
+
+/// Up to eight images as [h + 2 pad][w + 2 pad][c][kSamples]. The padding and the lanes without a sample start as zero.
+class Interleaved {
+ public:
+  Interleaved(int64_t h, int64_t w, int64_t c, int64_t pad)
+      : h_(h), row_(w * c), pitch_((w + 2 * pad) * c * kSamples), corner_(pad * (pitch_ + c * kSamples)),
+        values_(std::size_t((h + 2 * pad) * pitch_)) {}
+
+  /// Takes the samples from `first` on out of images [n,h,w,c].
+  void read(const float* images, int64_t first, int64_t n) {
+    if (n - first < kSamples) clear();
+    for (int64_t i = 0; i < h_; ++i)
+      transpose(std::min(kSamples, n - first), row_, images + (first * h_ + i) * row_, h_ * row_, data() + corner_ + i * pitch_, kSamples);
+  }
+  void write(float* images, int64_t first, int64_t n) {
+    for (int64_t i = 0; i < h_; ++i)
+      transpose(row_, std::min(kSamples, n - first), data() + corner_ + i * pitch_, kSamples, images + (first * h_ + i) * row_, h_ * row_);
+  }
+  void clear() { std::ranges::fill(values_, 0.0f); }
+  float* data() { return values_.data(); }
+
+  /// Offsets of a grid of values, row by row. Its rows are `row_step` rows apart, its columns `step` values.
+  Offsets grid(int64_t rows, int64_t row_step, int64_t columns, int64_t step) const {
+    Offsets offsets;
+    for (int64_t i = 0; i < rows; ++i)
+      for (int64_t j = 0; j < columns; ++j) offsets.push_back(i * row_step * pitch_ + j * step * kSamples);
+    return offsets;
+  }
+
+ private:
+  int64_t h_, row_, pitch_, corner_;
+  AlignedVector<float> values_;
+};
+
+/// Input and output of a layer, or their gradients.
+struct Operands {
+  explicit Operands(const Problem& problem)
+      : x(problem.h, problem.w, problem.c, problem.pad), y(1, problem.p() * problem.q(), problem.k, 0),
+        pixels(x.grid(problem.p(), problem.stride, problem.q(), problem.stride * problem.c)),
+        taps(x.grid(problem.r, 1, problem.s * problem.c, 1)) {}
+  Interleaved x, y;
+  Offsets pixels, taps;  // into x
+};
+
+/// Loads into a register. GCC would repeat the load in every multiplication, and loads would then limit the speed.
+SKEWBENCH_INLINE Samples load_once(const float* from) {
+  Samples value = load<Samples>(from);
+#ifdef __AVX2__
+  asm("" : "+x"(value));
+#endif
+  return value;
+}
+
+/// Calls emit(i, j, sum over t of a[rows[i] + terms[t]] * b(j, t)) once for every row i and every j below `columns`.
+template <class B, class Emit>
+[[gnu::flatten, gnu::noinline]] void multiply(const float* a, std::span<const int64_t> rows, std::span<const int64_t> terms,
+                                              int64_t columns, B b, Emit emit) {
+  const auto tile = [&]<int kRows, int kColumns>(int64_t i, int64_t j) {
+    const float* from[kRows];
+    Samples sum[kRows * kColumns] = {};
+    lanes::unrolled<kRows>([&](auto row) { from[row] = a + rows[std::size_t(i + row)]; });
+    for (int64_t t = 0; t < std::ssize(terms); ++t) {
+      Samples factor[kColumns];
+      lanes::unrolled<kColumns>([&](auto column) { factor[column] = b(j + column, t); });
+      lanes::unrolled<kRows>([&](auto row) {
+        const Samples value = load_once(from[row] + terms[std::size_t(t)]);
+        lanes::unrolled<kColumns>([&](auto at) { sum[row * kColumns + at] = lanes::fma(value, factor[at], sum[row * kColumns + at]); });
+      });
+    }
+    lanes::unrolled<kRows * kColumns>([&](auto at) { emit(i + at / kColumns, j + at % kColumns, sum[at]); });
+  };
+  const auto tiles = [&]<int kRows>(int64_t i) {
+    for (int64_t j = 0; j + 2 <= columns; j += 2) tile.template operator()<kRows, 2>(i, j);
+    if (columns % 2) tile.template operator()<kRows, 1>(i, columns - 1);
+  };
+  int64_t i = 0;
+  for (; i + 5 <= std::ssize(rows); i += 5) tiles.template operator()<5>(i);  // ten sums hide the latency of two FMA units
+  for (; i < std::ssize(rows); ++i) tiles.template operator()<1>(i);
+}
+
+void add_to(float* total, Samples value) { store(total, load<Samples>(total) + value); }
+
+// The shapes of LeNet-5 and their neighbours. Sixteen output channels over up to four input channels fill registers without a transpose.
+bool takes([[maybe_unused]] const Problem& problem) {
+#if defined __AVX2__ && defined __FMA__
+  return problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
+#else
+  return false;
+#endif
+}
+
+void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& krsc) {
+  krsc.assign(filter, filter + problem.filter_size());
+}
+
+void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu, float* y) {
+  Operands of(problem);
+  const int64_t taps = std::ssize(of.taps), k = problem.k;
+  const auto weight = [=](int64_t channel, int64_t tap) { return broadcast<Samples>(filter[channel * taps + tap]); };
+  const auto keep = [=, out = of.y.data()](int64_t pixel, int64_t channel, Samples sum) {
+    if (bias) sum += bias[channel];
+    store(out + (pixel * k + channel) * kSamples, relu ? (sum <= 0.0f ? Samples{} : sum) : sum);  // a NaN stays
+  };
+  for (int64_t first = 0; first < n; first += kSamples) {
+    of.x.read(x, first, n);
+    multiply(of.x.data(), of.pixels, of.taps, k, weight, keep);
+    of.y.write(y, first, n);
+  }
+}
+
+void backward_input(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) {
+  Operands of(problem);
+  const int64_t taps = std::ssize(of.taps);
+  const Offsets outputs = of.y.grid(1, 0, std::ssize(of.pixels), problem.k), channels = of.y.grid(1, 0, problem.k, 1);
+  const auto weight = [=](int64_t tap, int64_t channel) { return broadcast<Samples>(filter[channel * taps + tap]); };
+  const auto scatter = [out = of.x.data(), pixels = of.pixels.data(), under = of.taps.data()](int64_t pixel, int64_t tap, Samples sum) {
+    add_to(out + pixels[pixel] + under[tap], sum);
+  };
+  for (int64_t first = 0; first < n; first += kSamples) {
+    of.y.read(dy, first, n);
+    of.x.clear();
+    multiply(of.y.data(), outputs, channels, taps, weight, scatter);
+    of.x.write(dx, first, n);
+  }
+}
+
+void backward_filter(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
+  constexpr int64_t kStrip = 100;  // pixels whose x and dy stay in the cache for all taps
+  Operands of(problem);
+  const int64_t taps = std::ssize(of.taps), pixels = std::ssize(of.pixels), k = problem.k;
+  AlignedVector<float> sums(std::size_t((k * taps + k) * kSamples));  // of the filter, then of the bias
+  const auto add = [=, out = sums.data()](int64_t tap, int64_t channel, Samples sum) {
+    add_to(out + (channel * taps + tap) * kSamples, sum);
+  };
+  for (int64_t first = 0; first < n; first += kSamples) {
+    of.x.read(x, first, n);
+    of.y.read(dy, first, n);
+    for (int64_t begin = 0; begin < pixels; begin += kStrip) {
+      const int64_t count = std::min(kStrip, pixels - begin);
+      const auto slope = [k, strip = of.y.data() + begin * k * kSamples](int64_t channel, int64_t pixel) {
+        return load<Samples>(strip + (pixel * k + channel) * kSamples);
+      };
+      multiply(of.x.data(), of.taps, {of.pixels.data() + begin, std::size_t(count)}, k, slope, add);
+      for (int64_t channel = 0; dbias && channel < k; ++channel) {
+        Samples sum{};
+        for (int64_t pixel = 0; pixel < count; ++pixel) sum += slope(channel, pixel);
+        add_to(sums.data() + (k * taps + channel) * kSamples, sum);
+      }
+    }
+  }
+  const auto total = [&](int64_t i) {
+    const float* const lane = sums.data() + i * kSamples;
+    return ((lane[0] + lane[1]) + (lane[2] + lane[3])) + ((lane[4] + lane[5]) + (lane[6] + lane[7]));
+  };
+  for (int64_t i = 0; i < k * taps; ++i) dfilter[i] = total(i);
+  for (int64_t i = 0; dbias && i < k; ++i) dbias[i] = total(k * taps + i);
+}
+
+}  // namespace
+
+const OwnVersion sample_lanes = {.name = "sample_lanes",
+                                 .takes = takes,
+                                 .lay_out_filter = lay_out_filter,
+                                 .forward = forward,
+                                 .backward_filter = backward_filter,
+                                 .backward_input = backward_input};
+
+}  // namespace skewbench::conv2d
