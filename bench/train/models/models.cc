@@ -16,6 +16,8 @@ const std::vector<Model>& table() {
       {{"lenet", "three 5x5 convolutions and a linear layer, as in the non-IID quagmire paper; norm none is its response norm"},
        true,
        lenet},
+      {{"lenet5", "LeNet-5: convolutions of 6 and 16 channels, three linear layers; with norm none as in the DPA paper"}, true, lenet5},
+      {{"lenet5_unpadded", "LeNet-5 without padding; with norm none as in benchmarks of federated averaging"}, true, lenet5_unpadded},
       {{"resnet20", "20-layer residual network of 16, 32 and 64 channels, as in the quasi-global momentum paper"}, true, resnet20},
       {{"alexnet", "five small convolutions and two linear layers with dropout, as in the quagmire paper; 12x12 pixels at least"},
        true,

@@ -24,6 +24,8 @@ struct ModelOptions {
 
 // Each describes its network, or refuses options that make none in one sentence.
 Architecture lenet(const ModelOptions& options);
+Architecture lenet5(const ModelOptions& options);
+Architecture lenet5_unpadded(const ModelOptions& options);
 Architecture alexnet(const ModelOptions& options);
 Architecture googlenet(const ModelOptions& options);
 Architecture vgg11(const ModelOptions& options);

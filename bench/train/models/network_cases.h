@@ -150,6 +150,7 @@ inline const Case kTiny[] = {
 inline const Case kPublished[] = {{"vgg11", Norm::none, {17, 17, 3}},     {"vgg11_half", Norm::none, {17, 17, 1}},
                                   {"vgg19", Norm::none, {17, 17, 1}},     {"alexnet", Norm::none, {12, 12, 3}},
                                   {"googlenet", Norm::none, {17, 17, 3}}, {"resnet18", Norm::evo_norm_first, {9, 9, 3}},
-                                  {"resnet50", Norm::group, {8, 8, 3}},   {"resnet152", Norm::group, {4, 4, 3}}};
+                                  {"resnet50", Norm::group, {8, 8, 3}},   {"resnet152", Norm::group, {4, 4, 3}},
+                                  {"lenet5", Norm::none, {12, 16, 1}},    {"lenet5_unpadded", Norm::batch, {16, 16, 3}}};
 
 }  // namespace skewbench::train::network_cases

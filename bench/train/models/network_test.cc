@@ -29,6 +29,9 @@ TEST(Network, ParameterCounts) {
   EXPECT_EQ(count("lenet", Norm::none, {32, 32, 3}), 89578);
   EXPECT_EQ(count("lenet", Norm::batch, {32, 32, 3}), 89450);
   EXPECT_EQ(count("lenet", Norm::group, {32, 32, 3}), 89450);
+  // Published, 28x28x1: DPA and NIID-Bench.
+  EXPECT_EQ(count("lenet5", Norm::none, {28, 28, 1}), 61706);
+  EXPECT_EQ(count("lenet5_unpadded", Norm::none, {28, 28, 1}), 44426);
   // Counted from the published structure; no source prints it.
   EXPECT_EQ(count("resnet20", Norm::group, {32, 32, 3}), 272474);
   EXPECT_EQ(count("resnet20", Norm::batch, {32, 32, 3}), 272474);

@@ -23,5 +23,13 @@ TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   EXPECT_NE(std::string(driver_sources).find("  bench/train/algorithms/d_psgd.cc\n"), std::string::npos);
 }
 
+TEST(BuildHash, CountsTheFileOfAVariant) {
+  const auto counts = [](const char* model) {
+    return build_hash("d_psgd", model, "1  bench/train/models/lenet5.cc\n") != build_hash("d_psgd", model, "");
+  };
+  EXPECT_TRUE(counts("lenet5_unpadded"));
+  EXPECT_FALSE(counts("lenet"));
+}
+
 }  // namespace
 }  // namespace skewbench::train

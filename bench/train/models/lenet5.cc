@@ -1,0 +1,49 @@
+// LeNet-5 with ReLU and max pooling: 5x5 convolutions of 6 and 16 channels, then linear layers of 120 and 84 units.
+//
+//   lenet5           the first convolution pads by 2; 61,706 parameters at 28x28x1. Source: Diyako754/DPA
+//   lenet5_unpadded  44,426 parameters. Source: SimpleCNNMNIST of Xtra-Computing/NIID-Bench
+//
+// Weights and biases start uniform in +-1/sqrt(fan-in), as in PyTorch. The sources have no norm; here one follows each convolution.
+#include <algorithm>
+#include <cmath>
+
+#include "bench/train/models/models.h"
+#include "kernels/base/error.h"
+
+namespace skewbench::train {
+namespace {
+
+Architecture lenet5_padded_by(int64_t padding, const ModelOptions& options) {
+  const int64_t least = 16 - 2 * padding;
+  REQUIRE(std::min(options.input.h, options.input.w) >= least, "images of {}x{} are too small for this network: it needs {}x{} pixels",
+          options.input.h, options.input.w, least, least);
+  Architecture net(options.input, options.norm, options.groups, options.frozen_statistics);
+  auto uniform = [](int64_t inputs) { return Initial{Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))}; };
+  auto stage = [&](const std::string& name, int at, int64_t channels, int64_t pad) {
+    const Initial initial = uniform(25 * net.shape(at).c);
+    const bool has_norm = options.norm != Norm::none;
+    at = net.conv_norm(name, at,
+                       {.channels = channels, .size = 5, .pad = pad, .relu = has_norm, .initial = initial, .initial_bias = initial});
+    at = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 2, .stride = 2});
+    return has_norm ? at : net.relu(name + ".relu", at);  // ReLU commutes with the maximum and has a quarter of the work after it
+  };
+  auto linear = [&](const char* name, int at, int64_t outputs, bool relu) {
+    const Initial initial = uniform(net.shape(at).size());
+    return net.linear(name, at, {.outputs = outputs, .relu = relu, .initial = initial, .initial_bias = initial});
+  };
+
+  int at = stage("stage1", 0, 6, padding);
+  at = stage("stage2", at, 16, 0);
+  at = linear("hidden1", at, 120, true);
+  at = linear("hidden2", at, 84, true);
+  linear("output", at, options.classes, false);
+  net.finish();
+  return net;
+}
+
+}  // namespace
+
+Architecture lenet5(const ModelOptions& options) { return lenet5_padded_by(2, options); }
+Architecture lenet5_unpadded(const ModelOptions& options) { return lenet5_padded_by(0, options); }
+
+}  // namespace skewbench::train
