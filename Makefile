@@ -172,9 +172,9 @@ bench-train: build ## speed of whole steps, memory, start-up
 	$(PYTHON) jobs/bench_train.py --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
-bench-pytorch: driver ## the same steps beside PyTorch, which it downloads
+bench-pytorch: driver ## steps beside PyTorch, which it downloads; MODEL=lenet5
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
-	$(PYTHON) jobs/bench_pytorch.py --build $(BUILD)
+	$(PYTHON) jobs/bench_pytorch.py --build $(BUILD) $(MODEL)
 
 .PHONY: bench-comm
 bench-comm: ## cost of exchanging with neighbours; RANKS=N, OPTIONS=

@@ -1,10 +1,11 @@
-"""Training steps here and in PyTorch, side by side: python jobs/bench_pytorch.py [--build build] [--batch 32] [--repetitions 15]
+"""Training steps here and in PyTorch, side by side: python jobs/bench_pytorch.py [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
 
 The same networks, batch and optimiser, each on one thread, taking turns in one run: build/bin/bench_train --turns and
 jobs/pytorch_steps.py. PyTorch comes into BUILD/pytorch, which is made at the first start.
 """
 
 import argparse
+import json
 import os
 import re
 import shutil
@@ -18,7 +19,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from jobs import launch
 
 JOBS = Path(__file__).resolve().parent
-NETWORKS = ["resnet20/group", "lenet/group", "vgg11/none", "resnet18/group"]  # model/norm
+LAYOUTS = ("channels_last", "contiguous_format")
 REQUIREMENTS = JOBS / "setup/pytorch.txt"
 TURN_SECONDS = 0.3
 
@@ -71,71 +72,78 @@ class Turns:
     def __init__(self, *command):
         self.process = subprocess.Popen([str(part) for part in command], env=launch.environment(), stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, start_new_session=True)
-        while (line := self.read()).startswith("#"):  # its heading
-            pass
-        self.facts = [int(word) for word in line.split()]
 
     def read(self):
-        line = self.process.stdout.readline()
+        while (line := self.process.stdout.readline()).startswith("#"):  # its heading
+            pass
         if not line:
             raise RuntimeError(f"{self.process.args[0]} ended with exit code {self.process.wait()}")
         return line.rstrip()
 
     def end(self):
-        self.process.stdin.close()  # both programs end with it
+        self.process.stdin.close()  # the program ends with it
         try:
             self.process.wait(5)
         except subprocess.TimeoutExpired:
             pass
         launch.end(self.process)
 
-    def step(self, count):
-        print(count, file=self.process.stdin, flush=True)
+    def ask(self, line):
+        print(line, file=self.process.stdin, flush=True)
         return float(self.read())
 
 
-def compare(network, bench, python, options):
-    model, both = network.split("/")[0], []
+def compare(model, bench, python, options):
+    """Prints a row. The ratio is the median over the turns, against the layout in which PyTorch is faster."""
+    sides = [Turns(bench, "--turns", "--model", model, "--batch", options.batch)]
     try:
-        both.append(Turns(bench, "--turns", "--model", model, "--batch", options.batch))
-        both.append(Turns(python, "-W", "ignore", JOBS / "pytorch_steps.py", model, options.batch))
-        (parameters, flops, peak), (others,) = (side.facts for side in both)
-        if parameters != others:
-            raise RuntimeError(f"{model} has {parameters} parameters here and {others} in PyTorch: these are two networks")
-        for side in both:
-            side.step(1)  # makes plans
-        counts = [max(1, round(TURN_SECONDS / side.step(1))) for side in both]
-        seconds = [[side.step(count) for side, count in zip(both, counts)] for _ in range(options.repetitions)]
+        if not (description := sides[0].read()).startswith("{"):
+            raise RuntimeError(description)
+        network = json.loads(description)
+        for layout in LAYOUTS:
+            sides.append(Turns(python, "-W", "ignore", JOBS / "pytorch_steps.py", options.batch, layout))
+            if (parameters := sides[-1].ask(description)) != network["parameters"]:
+                raise RuntimeError(f"{model} has {network['parameters']} parameters here and {parameters:.0f} in PyTorch")
+        for side in sides:
+            side.ask(1)  # makes plans
+        counts = [max(1, round(TURN_SECONDS / side.ask(1))) for side in sides]
+        own, *others = zip(*([side.ask(count) for side, count in zip(sides, counts)] for _ in range(options.repetitions)))
     finally:
-        for side in both:
+        for side in sides:
             side.end()
-    here, there = (options.batch / statistics.median(column) for column in zip(*seconds))
-    ratio = statistics.median(torch / own for own, torch in seconds)
-    print(f"{network:<18}{here:>10.0f}{there:>10.0f}{ratio:>8.2f}{100 * here * flops / peak:>10.0f}", flush=True)
+    here, *there = (options.batch / statistics.median(seconds) for seconds in (own, *others))
+    ratio = min(statistics.median(theirs / ours for ours, theirs in zip(own, seconds)) for seconds in others)
+    print(f"{model + '/' + network['norm']:<22}{here:>9.1f}{there[0]:>15.1f}{there[1]:>12.1f}{ratio:>8.2f}"
+          f"{100 * here * network['flops'] / network['peak']:>11.0f}", flush=True)
 
 
 def main(arguments):
     parser = argparse.ArgumentParser(description="training steps here and in PyTorch, side by side")
+    parser.add_argument("models", nargs="*", metavar="MODEL", help="networks of bench_train --list [all]")
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--batch", type=int, default=32, help="samples a step [32]")
     parser.add_argument("--repetitions", type=int, default=15, help="medians are of so many turns [15]")
     options = parser.parse_args(arguments)
-    launch.catch_signals()  # exits through compare(), which ends both
+    launch.catch_signals()  # exits through compare(), which ends them
     build = Path(options.build).resolve()
     try:
+        known = output(build / "bin/bench_train", "--list").split()
+        if unknown := [model for model in options.models if model not in known]:
+            raise RuntimeError(f"there is no network {', '.join(unknown)}; there are {', '.join(known)}")
         python = pytorch(build)
         version = output(python, "-W", "ignore", "-c", "import torch; print(torch.__version__)").strip()
         processor = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.M)
-        print(f"# {processor[1] if processor else 'unknown processor'}; PyTorch {version}, channels last")
+        print(f"# {processor[1] if processor else 'unknown processor'}; PyTorch {version} in two layouts")
         print(f"# one thread each, batch {options.batch}, by turns, medians of {options.repetitions}")
-        print(f"{'# samples/s':<18}{'here':>10}{'PyTorch':>10}{'ratio':>8}{'% of peak':>10}")
-        for network in NETWORKS:
-            compare(network, build / "bin/bench_train", python, options)
+        print(f"{'# samples/s':<22}{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}")
+        for model in options.models or known:
+            compare(model, build / "bin/bench_train", python, options)
     except subprocess.CalledProcessError as error:
         sys.exit(f"bench_pytorch: {' '.join(map(str, error.cmd[:5]))} ... ended with exit code {error.returncode}")
     except RuntimeError as error:
         sys.exit(f"bench_pytorch: {error}")
-    print("# % of peak: of the core's fused multiply-adds, measured in the same run; taps on the padding count as work.")
+    print("# ratio: to PyTorch's better layout. Peak: the core's fused multiply-adds,")
+    print("# measured in the same run; taps on the padding count as work.")
 
 
 if __name__ == "__main__":

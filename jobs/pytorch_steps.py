@@ -1,86 +1,71 @@
-"""The networks of bench/train/models in PyTorch, for jobs/bench_pytorch.py: python pytorch_steps.py MODEL BATCH [--contiguous]
+"""Training steps in PyTorch, for jobs/bench_pytorch.py: python pytorch_steps.py BATCH channels_last|contiguous_format
 
-Prints how many parameters the network has; then, for every line that it reads, the seconds of a training step: forward, backward
-and update of one batch on one thread, the mean over as many steps as the line says.
+Reads a network as `bench_train --turns` prints it, and answers with its number of parameters. Every further line is a number of steps,
+and the answer is their mean time in seconds: forward, backward and update of one batch on one thread.
 """
 
+import json
 import sys
 import time
 
 import torch
 from torch import nn
 
+MODULES = {
+    "conv": lambda c, k, size, stride, pad, bias: nn.Conv2d(c, k, size, stride, pad, bias=bias),
+    "linear": lambda c, k: nn.Linear(c, k),
+    "group_norm": lambda c, groups, affine: nn.GroupNorm(groups, c, affine=affine),
+    "max": lambda window, stride, pad, ceil: nn.MaxPool2d(window, stride, pad, ceil_mode=ceil),
+    "average": lambda window, stride, pad, ceil: nn.AvgPool2d(window, stride, pad, ceil_mode=ceil, count_include_pad=False),
+    "global_average": lambda **_: nn.AdaptiveAvgPool2d(1),
+    "response_norm": nn.LocalResponseNorm,
+    "dropout": nn.Dropout,
+    "relu": nn.ReLU,
+    "concatenation": nn.Identity,
+}
 
-def group(channels, affine=True):
-    return nn.GroupNorm(2, channels, affine=affine)
 
+class Network(nn.Module):
+    """The layers of bench/train/models/architecture.h. Activation 0 is the images, and layer i writes activation i + 1."""
 
-class Block(nn.Module):
-    def __init__(self, before, channels, stride):
+    def __init__(self, layers):
         super().__init__()
-        self.body = nn.Sequential(nn.Conv2d(before, channels, 3, stride, 1, bias=False), group(channels), nn.ReLU(inplace=True),
-                                  nn.Conv2d(channels, channels, 3, 1, 1, bias=False), group(channels))
-        is_same = before == channels and stride == 1
-        self.shortcut = nn.Sequential() if is_same else nn.Sequential(nn.Conv2d(before, channels, 1, stride, bias=False), group(channels))
+        layers[-1]["loss_weight"] = 1
+        self.wiring = [[layer.pop(key, None) for key in ("kind", "input", "residual", "relu", "loss_weight")] for layer in layers]
+        self.layers = nn.ModuleList(MODULES[kind](**arguments) for (kind, *_), arguments in zip(self.wiring, layers))
+        self.last_reader = {source: i for i, (_, *sources, _, _) in enumerate(self.wiring) for source in sources}
 
-    def forward(self, x):
-        return torch.relu_(self.body(x) + self.shortcut(x))
-
-
-def resnet(width, depths):
-    blocks, before = [], width
-    for stage, depth in enumerate(depths):
-        for i in range(depth):
-            blocks.append(Block(before, width << stage, 2 if i == 0 and stage > 0 else 1))
-            before = width << stage
-    return nn.Sequential(nn.Conv2d(3, width, 3, 1, 1, bias=False), group(width), nn.ReLU(inplace=True), *blocks,
-                         nn.AdaptiveAvgPool2d(1), nn.Flatten(), nn.Linear(before, 10)), (3, 32, 32)
-
-
-def vgg11():
-    layers, before = [], 3
-    for stage in ((64,), (128,), (256, 256), (512, 512), (512, 512)):
-        for channels in stage:
-            layers += nn.Conv2d(before, channels, 3, 1, 1), nn.ReLU(inplace=True)
-            before = channels
-        layers.append(nn.MaxPool2d(2, 2))
-    linear = [part for _ in range(2) for part in (nn.Dropout(0.5), nn.Linear(512, 512), nn.ReLU(inplace=True))]
-    return nn.Sequential(*layers, nn.Flatten(), *linear, nn.Linear(512, 10)), (3, 32, 32)
+    def forward(self, images, labels):
+        """The loss. Activations are freed after their last use, as in a network written by hand."""
+        kept, loss = {0: images}, 0
+        for i, (module, (kind, source, residual, relu, loss_weight)) in enumerate(zip(self.layers, self.wiring)):
+            x, other = (kept.pop(at, None) if self.last_reader[at] == i else kept.get(at) for at in (source, residual))
+            if other is None:
+                y = module(x.flatten(1) if kind == "linear" else x)
+            elif kind == "concatenation":
+                y = torch.cat((x, other), 1)
+            else:
+                y = module(x + other) if kind == "relu" else module(x) + other
+            kept[i + 1] = torch.relu_(y) if relu else y
+            if loss_weight:
+                loss += loss_weight * nn.functional.cross_entropy(y, labels)
+        return loss
 
 
-def lenet():
-    def conv(before, channels):
-        return nn.Conv2d(before, channels, 5, 1, 2, bias=False)
-
-    def end(channels):
-        return group(channels, affine=False), nn.ReLU(inplace=True)
-
-    def mean():
-        return nn.AvgPool2d(3, 2, ceil_mode=True)
-
-    return nn.Sequential(conv(1, 32), nn.MaxPool2d(3, 2, ceil_mode=True), *end(32), conv(32, 32), *end(32), mean(),
-                         conv(32, 64), *end(64), mean(), nn.Flatten(), nn.Linear(576, 10)), (1, 28, 28)
-
-
-MODELS = {"resnet20": lambda: resnet(16, (3, 3, 3)), "resnet18": lambda: resnet(64, (2, 2, 2, 2)), "vgg11": vgg11, "lenet": lenet}
-
-
-def main(model, batch, *options):
+def main(batch, layout):
     torch.set_num_threads(1)
     torch.manual_seed(1)
-    network, image = MODELS[model]()
-    layout = torch.contiguous_format if "--contiguous" in options else torch.channels_last
-    network = network.to(memory_format=layout)
-    images = torch.randn(int(batch), *image).to(memory_format=layout)
+    description, layout = json.loads(input()), getattr(torch, layout)
+    network = Network(description["layers"]).to(memory_format=layout)
+    images = torch.randn(int(batch), *description["image"]).to(memory_format=layout)
     labels = torch.randint(10, (int(batch),))
-    loss = nn.CrossEntropyLoss()
     optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
     print(sum(parameter.numel() for parameter in network.parameters()), flush=True)
     for line in sys.stdin:
         start = time.perf_counter()
         for _ in range(int(line)):
             optimizer.zero_grad()
-            loss(network(images), labels).backward()
+            network(images, labels).backward()
             optimizer.step()
         print((time.perf_counter() - start) / int(line), flush=True)
 

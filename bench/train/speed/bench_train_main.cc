@@ -15,12 +15,14 @@
 #include <fmt/format.h>
 #include <omp.h>
 
+#include <algorithm>
 #include <exception>
 #include <map>
 #include <optional>
 #include <string>
 
 #include "bench/harness/environment.h"
+#include "bench/train/models/models.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/tasks/make_task.h"
@@ -42,6 +44,9 @@ struct CommandLine {
 };
 
 void describe(CLI::App& app, CommandLine& line) {
+  std::vector<std::string> models;
+  for (const Named& model : list_models()) models.push_back(model.name);
+  app.add_flag("--list")->description("print the networks");
   app.add_option("--batch", line.networks.batch, "samples per worker and step")->check(CLI::PositiveNumber)->capture_default_str();
   app.add_option("--repetitions", line.networks.repetitions, "medians are of so many")->check(CLI::PositiveNumber)->capture_default_str();
   app.add_option("--micro-batch", line.networks.micro_batch, "networks alone: samples at a time; 0: each model's own")
@@ -49,8 +54,7 @@ void describe(CLI::App& app, CommandLine& line) {
       ->capture_default_str();
   app.add_flag("--layers", line.networks.layers, "networks alone: also where the time goes, layer by layer");
   app.add_flag("--training", line.is_training, "whole training steps on all ranks");
-  app.add_option("--model", line.networks.model, "networks and training: this one only")
-      ->check(CLI::IsMember({"resnet20", "lenet", "vgg11", "resnet18"}));
+  app.add_option("--model", line.networks.model, "networks and training: this one only")->check(CLI::IsMember(models));
   app.add_option("--threads", line.networks.threads, "networks alone: on so many")->check(CLI::PositiveNumber)->capture_default_str();
   app.add_flag("--turns", line.networks.takes_turns, "networks alone: steps whenever a line says how many, for jobs/bench_pytorch.py")
       ->needs("--model");
@@ -94,9 +98,6 @@ std::optional<MemoryCase> prepare(CommandLine& line, const exchange::Communicato
   }
   if (line.is_training) {
     REQUIRE(ranks >= 2, "whole training steps are measured on 2 ranks or more, not on {}", ranks);
-    const std::string& model = line.training.model = line.networks.model;
-    REQUIRE(model.empty() || model == "resnet20" || model == "lenet", "whole training steps are measured of resnet20 and lenet, not of {}",
-            model);
   } else {
     REQUIRE(ranks == 1, "the networks alone are measured on 1 rank, not on {}; --training uses all", ranks);
   }
@@ -131,6 +132,10 @@ int main(int argc, char** argv) {
   CLI::App app("What training costs in time and memory, as shares of what a core can do", "bench_train");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   train::describe(app, line);
+  if (std::find(argv, argv + argc, std::string("--list")) != argv + argc) {  // needs no MPI
+    for (const Named& model : train::list_models()) fmt::print("{}\n", model.name);
+    return 0;
+  }
   try {
     const exchange::MpiSession session(&argc, &argv);
     const exchange::Communicator communicator;

@@ -1,8 +1,10 @@
 #include "bench/train/speed/speed.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <iostream>
 #include <string>
 #include <vector>
@@ -19,19 +21,38 @@
 namespace skewbench::train {
 namespace {
 
-struct Case {
-  const char* model;
-  Norm norm;
-  Shape input;
-  const char* name;
-};
+/// The name and the arguments of the function of jobs/pytorch_steps.py that makes a layer, as members of a JSON object.
+template <class Kind>
+std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
+  if constexpr (std::is_same_v<Kind, ConvLayer>)
+    return fmt::format(R"("kind": "conv", "c": {}, "k": {}, "size": {}, "stride": {}, "pad": {}, "bias": {}, "relu": {})", layer.problem.c,
+                       layer.problem.k, layer.problem.r, layer.problem.stride, layer.problem.pad, layer.bias >= 0, layer.relu);
+  else if constexpr (std::is_same_v<Kind, LinearLayer>)
+    return fmt::format(R"("kind": "linear", "c": {}, "k": {}, "relu": {})", layer.problem.c, layer.problem.k, layer.relu);
+  else if constexpr (std::is_same_v<Kind, GroupNormLayer>)
+    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.problem.c, layer.problem.groups,
+                       layer.problem.affine, layer.problem.relu);
+  else if constexpr (std::is_same_v<Kind, PoolLayer>)
+    return fmt::format(R"("kind": "{}", "window": {}, "stride": {}, "pad": {}, "ceil": {})",
+                       std::array{"max", "average", "global_average"}[static_cast<std::size_t>(layer.problem.kind)], layer.problem.window,
+                       layer.problem.stride, layer.problem.pad, layer.problem.ceil);
+  else if constexpr (std::is_same_v<Kind, LrnLayer>)
+    return fmt::format(R"("kind": "response_norm", "size": {}, "alpha": {}, "beta": {})", layer.problem.size, layer.problem.alpha,
+                       layer.problem.beta);
+  else if constexpr (std::is_same_v<Kind, DropoutLayer>) return fmt::format(R"("kind": "dropout", "p": {})", layer.probability);
+  else if constexpr (std::is_same_v<Kind, ConcatenationLayer>) return R"("kind": "concatenation")";
+  else if constexpr (std::is_same_v<Kind, ReluLayer> || std::is_same_v<Kind, JoinLayer>) return R"("kind": "relu")";
+  else throw Error("only networks with group norm or none are compared with PyTorch");
+}
 
-const std::vector<Case>& cases() {
-  static const std::vector<Case> all = {
-      {"resnet20", Norm::group, {32, 32, 3}, "resnet20/group 32x32x3"}, {"lenet", Norm::group, {28, 28, 1}, "lenet/group 28x28x1"},
-      {"lenet", Norm::none, {28, 28, 1}, "lenet/none 28x28x1"},         {"resnet20", Norm::batch, {32, 32, 3}, "resnet20/batch 32x32x3"},
-      {"vgg11", Norm::none, {32, 32, 3}, "vgg11/none 32x32x3"},         {"resnet18", Norm::group, {32, 32, 3}, "resnet18/group 32x32x3"}};
-  return all;
+void print_as_json(const MeasuredNetwork& c, const Architecture& architecture, double peak) {
+  std::vector<std::string> layers;
+  for (const LayerNode& node : architecture.nodes())
+    layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual, node.loss_weight,
+                                 std::visit([](const auto& layer) { return pytorch_layer(layer); }, node.kind)));
+  fmt::print(R"({{"norm": "{}", "image": [{}, {}, {}], "parameters": {}, "flops": {}, "peak": {}, "layers": [{}]}}{})", c.norm, c.input.c,
+             c.input.h, c.input.w, architecture.layout().parameters(), architecture.flops_per_sample(), peak, fmt::join(layers, ", "),
+             '\n');
 }
 
 // Microseconds a sample.
@@ -53,8 +74,8 @@ struct Seconds {
   double step = 0, forward = 0, backward = 0, update = 0;
 };
 
-bool measure(const Case& c, const NetworkSpeedOptions& options, double peak) {
-  Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = c.norm});
+bool measure(const MeasuredNetwork& c, const NetworkSpeedOptions& options, double peak) {
+  Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = parse_norm(c.norm)});
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
   const InputTransform transform{std::vector<float>(channels, 127.5f), std::vector<float>(channels, 1 / 64.0f)};
@@ -80,7 +101,7 @@ bool measure(const Case& c, const NetworkSpeedOptions& options, double peak) {
     return Batch{checked, images.data() + first * c.input.size(), labels.data() + first, nullptr};
   });
   if (verdict != Verdict::passed) {
-    fmt::print("{} {}: its gradient is not that of plain loops\n", to_string(verdict), c.name);
+    fmt::print("{} {}: its gradient is not that of plain loops\n", to_string(verdict), c.name());
     return false;
   }
   const sgd::Options sgd_options{.lr = 1e-3, .momentum = 0.9, .weight_decay = 1e-4};
@@ -93,7 +114,7 @@ bool measure(const Case& c, const NetworkSpeedOptions& options, double peak) {
     return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward, end - middle};
   };
   if (options.takes_turns) {
-    fmt::print("{} {:.0f} {:.0f}\n", task.layout().parameters(), architecture.flops_per_sample(), peak);
+    print_as_json(c, architecture, peak);
     std::fflush(stdout);
     for (int64_t steps = 0; std::cin >> steps;) {
       const double start = now();
@@ -124,10 +145,10 @@ bool measure(const Case& c, const NetworkSpeedOptions& options, double peak) {
   const double rate = architecture.flops_per_sample() * samples / seconds,
                least = architecture.least_flops_per_sample() * samples / seconds;
   if (const std::string why = harness::why_mistrusted(rate / peak, least / peak); !why.empty()) {
-    fmt::print("MISTRUSTED {}: {}\n", c.name, why);
+    fmt::print("MISTRUSTED {}: {}\n", c.name(), why);
     return false;
   }
-  fmt::print("{:<10}{:<23}{:>9.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name, samples / seconds, 1e-9 * rate,
+  fmt::print("{:<7}{:<28}{:>7.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name(), samples / seconds, 1e-9 * rate,
              100 * rate / peak, 1e3 * median(forwards), 1e3 * median(backwards), 1e3 * median(updates));
   if (options.layers) {
     fmt::print("    first step {:.0f} ms, {:.2f} MFLOP a sample\n", 1e3 * first, 1e-6 * architecture.flops_per_sample());
@@ -138,8 +159,20 @@ bool measure(const Case& c, const NetworkSpeedOptions& options, double peak) {
 
 }  // namespace
 
+std::string MeasuredNetwork::name() const { return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c); }
+
+std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
+  constexpr Shape kGrey{28, 28, 1}, kColour{32, 32, 3};
+  std::vector<MeasuredNetwork> found = {{"resnet20", "group", kColour}, {"lenet", "group", kGrey},          {"lenet", "none", kGrey},
+                                        {"lenet5", "none", kGrey},      {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
+                                        {"vgg11", "none", kColour},     {"resnet18", "group", kColour}};
+  std::erase_if(found, [&](const MeasuredNetwork& network) { return !model.empty() && network.model != model; });
+  if (found.empty()) found.push_back(has_norms(model) ? MeasuredNetwork{model, "group", kColour} : MeasuredNetwork{model, "none", kGrey});
+  return found;
+}
+
 bool measure_turns(const NetworkSpeedOptions& options, double peak) {
-  return measure(*std::ranges::find(cases(), options.model, &Case::model), options, peak);
+  return measure(measured_networks(options.model).front(), options, peak);
 }
 
 bool measure_networks(const NetworkSpeedOptions& options, double peak) {
@@ -148,8 +181,7 @@ bool measure_networks(const NetworkSpeedOptions& options, double peak) {
   fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms", "bwd ms", "upd ms");
   const CoreShare core;
   bool is_right = true;
-  for (const Case& c : cases())
-    if (options.model.empty() || options.model == c.model) is_right &= measure(c, options, peak);
+  for (const MeasuredNetwork& c : measured_networks(options.model)) is_right &= measure(c, options, peak);
   fmt::print("{}# Nothing is required here: the requirements are those of whole training steps.\n",
              quietness(core.value() / options.threads));
   fmt::print("# Work counts filter taps on the padding, which kernels may skip: > 100 % is possible.\n");

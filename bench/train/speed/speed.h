@@ -3,12 +3,24 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
+#include "bench/train/models/architecture.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "comm/exchange/mpi_support.h"
 
 namespace skewbench::train {
+
+/// A model with the norm and the images that it is measured with.
+struct MeasuredNetwork {
+  std::string model, norm;
+  Shape input;
+  std::string name() const;  ///< lenet/group 28x28x1
+};
+
+/// The norms and images of a model, the usual ones first; of the empty name a selection of models. Refuses an unknown name.
+std::vector<MeasuredNetwork> measured_networks(const std::string& model);
 
 // Forward, backward and update of one worker on one core: the networks alone, without exchange and data feed.
 
@@ -18,15 +30,15 @@ struct NetworkSpeedOptions {
   bool layers = false;      ///< also print where the time goes, layer by layer
   int threads = 1;
   bool takes_turns = false;  ///< with another program: measure_turns()
-  std::string model = {};    ///< only this one; empty: all
+  std::string model = {};    ///< only this one; empty: a selection
 };
 
 /// Prints one row per network, with shares of `peak`, the core's FLOP/s. Returns whether every gradient was right and every share
 /// possible; what is not prints no speed.
 bool measure_networks(const NetworkSpeedOptions& options, double peak);
 
-/// For jobs/bench_pytorch.py: prints the number of parameters, the FLOPs of a sample and `peak`, then for every number that it reads the
-/// seconds of a step, the mean of so many. Returns whether the gradient was right; otherwise it prints why.
+/// For jobs/bench_pytorch.py: prints the network and `peak` as a line of JSON. Then it answers every number that it reads with the mean
+/// seconds of so many steps. Returns whether the gradient was right; otherwise it prints why.
 bool measure_turns(const NetworkSpeedOptions& options, double peak);
 
 // Whole training steps of all workers on all ranks, with the exchange, and what several workers per rank cost.

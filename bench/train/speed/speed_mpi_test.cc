@@ -5,6 +5,7 @@
 #include <string>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/models/models.h"
 #include "bench/train/speed/speed.h"
 #include "comm/exchange/mpi_test_main.h"
 
@@ -35,7 +36,15 @@ TEST(Speed, WholeStepsAboveThePeakAreMistrusted) {
 }
 
 TEST(Speed, NetworksAboveThePeakAreMistrusted) {
-  expect_mistrusted(6, [] { return measure_networks({.batch = 4, .repetitions = 1}, kTooLow); });
+  expect_mistrusted(8, [] { return measure_networks({.batch = 4, .repetitions = 1}, kTooLow); });
+}
+
+TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {
+  for (const Named& model : list_models()) {
+    const MeasuredNetwork network = measured_networks(model.name).front();
+    EXPECT_EQ(network.model, model.name);
+    EXPECT_NO_THROW(make_architecture(network.model, {.input = network.input, .norm = parse_norm(network.norm)})) << network.name();
+  }
 }
 
 }  // namespace

@@ -22,15 +22,7 @@ constexpr double kMostOwnWork = 0.10;   // of a step
 constexpr double kRepetitionSeconds = 0.2;
 constexpr int64_t kCheckedSamples = 9;  // plain loops take seconds for a whole batch; LeNet takes 8 at a time
 
-struct Case {
-  const char* model;
-  const char* dataset;  // generated, of the published set's shape and length
-  const char* name;
-  double required_share;
-};
-
-constexpr Case kCases[] = {{"resnet20", "synthetic:32x32x3,10,50000,10", "resnet20/group 32x32x3", 0.60},
-                           {"lenet", "synthetic:28x28x1,10,60000,10", "lenet/group 28x28x1", 0.55}};
+const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60}, {"lenet", 0.55}};  // of the peak; other models have none
 
 // Where the time of a worker's step goes. `rest`: drawing and copying its samples, and what no phase claims.
 enum Phase { kForward, kBackward, kUpdate, kExchange, kWait, kMix, kRest, kPhases };
@@ -55,11 +47,12 @@ double mean_over_ranks(const exchange::Communicator& communicator, double value)
   return value / communicator.size();
 }
 
-Settings settings_of(const Case& c, int workers, int64_t batch, const std::map<std::string, std::string>& others = {}) {
+Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch, const std::map<std::string, std::string>& others = {}) {
   Options options;
   for (const auto& [name, value] : others) options.set(name, value);
   options.set("model", c.model);
-  options.set("dataset", c.dataset);
+  options.set("norm", c.norm);
+  options.set("dataset", fmt::format("synthetic:{}x{}x{},10,50000,10", c.input.h, c.input.w, c.input.c));
   options.set("workers", std::to_string(workers));
   options.set("batch", std::to_string(batch));
   options.set("lr", "0.001");
@@ -96,7 +89,7 @@ Measured measure(Training<float>& workers, const Network& network, int64_t steps
 
 class Row {
  public:
-  Row(const Case& c, const TrainingSpeedOptions& options, const Architecture& architecture, double peak, double core_share)
+  Row(const MeasuredNetwork& c, const TrainingSpeedOptions& options, const Architecture& architecture, double peak, double core_share)
       : case_(c), options_(options), architecture_(architecture), peak_(peak), core_share_(core_share) {}
 
   /// Returns whether it can be true.
@@ -110,11 +103,13 @@ class Row {
     const double samples = 1e3 * static_cast<double>(options_.batch) / step;  // a second
     const double rate = samples * architecture_.flops_per_sample(), share = rate / peak_;
     if (const std::string why = harness::why_mistrusted(share, samples * architecture_.least_flops_per_sample() / peak_); !why.empty()) {
-      fmt::print("MISTRUSTED {}, {} workers: {}\n", case_.name, workers, why);
+      fmt::print("MISTRUSTED {}, {} workers: {}\n", case_.name(), workers, why);
       return false;
     }
-    fmt::print("{:<10}{:<23}{:>4}{:>9.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", case_.name, workers, samples, 1e-9 * rate, 100 * share,
-               judged(fmt::format(">= {:.0f} %", 100 * case_.required_share), share >= case_.required_share));
+    const auto required = kRequiredShares.find(case_.model);
+    fmt::print(
+        "{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", case_.name(), workers, samples, 1e-9 * rate, 100 * share,
+        required == kRequiredShares.end() ? "" : judged(fmt::format(">= {:.0f} %", 100 * required->second), share >= required->second));
     fmt::print("{:<16}{:>8.2f}", "", step);
     for (std::size_t phase = 0; phase < kPhases; ++phase)
       fmt::print("{:>8.2f}", milliseconds([phase](const Measured& measured) { return measured.phases[phase]; }));
@@ -133,13 +128,13 @@ class Row {
     return core_share_ < kQuietShare ? "DISTURBED" : requirement(what, is_reached);
   }
 
-  const Case& case_;
+  const MeasuredNetwork& case_;
   const TrainingSpeedOptions& options_;
   const Architecture& architecture_;
   double peak_, core_share_;
 };
 
-bool measure_case(const Case& c, const TrainingSpeedOptions& options, double peak, const exchange::Communicator& communicator) {
+bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options, double peak, const exchange::Communicator& communicator) {
   const int few = communicator.size(), many = few * options.workers_per_rank;
   const Settings settings_few = settings_of(c, few, options.batch), settings_many = settings_of(c, many, options.batch);
   const CaseData data = load_case(settings_few);
@@ -179,8 +174,8 @@ bool measure_case(const Case& c, const TrainingSpeedOptions& options, double pea
   bool is_possible = true;
   if (communicator.rank() == 0) {
     const Row row(c, options, network.architecture(), peak, core_share);
-    if (!is_right) fmt::print("INCORRECT {}: its gradient is not that of plain loops\n", c.name);
-    else if (!all_finite) fmt::print("DIVERGED  {}: a loss or a parameter is not finite\n", c.name);
+    if (!is_right) fmt::print("INCORRECT {}: its gradient is not that of plain loops\n", c.name());
+    else if (!all_finite) fmt::print("DIVERGED  {}: a loss or a parameter is not finite\n", c.name());
     else {
       is_possible = row.print(few, of_few);
       is_possible &= row.print(many, of_many);
@@ -198,7 +193,7 @@ bool measure_algorithms(const TrainingSpeedOptions& options, const exchange::Com
     fmt::print("# An algorithm's own work in a step of lenet/group 28x28x1, {} workers a rank\n", options.workers_per_rank / 2);
   bool all_right = true;
   for (const AlgorithmEntry& entry : algorithm_table()) {
-    Settings settings = settings_of(kCases[1], communicator.size() * options.workers_per_rank / 2, options.batch,
+    Settings settings = settings_of(measured_networks("lenet").front(), communicator.size() * options.workers_per_rank / 2, options.batch,
                                     {{"algorithm", entry.name}, {"topology", entry.tested_on}});
     const CaseData data = load_case(settings);
     const std::shared_ptr<Task<float>> task = make_task<float>(settings, data.dataset);
@@ -235,10 +230,11 @@ bool measure_training(const TrainingSpeedOptions& options, double peak, const ex
     fmt::print("{:<37}{:>9}{:>8}{:>7}  required\n", "# verdict network         workers", "samples/s", "GFLOP/s", "% peak");
     fmt::print("#  ms of a step      all forward  backw.  update   exch.    wait     mix    rest\n");
   }
+  if (!options.model.empty()) return measure_case(measured_networks(options.model).front(), options, peak, communicator);
   bool is_right = true;
-  for (const Case& c : kCases)
-    if (options.model.empty() || options.model == c.model) is_right &= measure_case(c, options, peak, communicator);
-  return (!options.model.empty() || measure_algorithms(options, communicator)) && is_right;
+  for (const auto& [model, share] : kRequiredShares)
+    is_right &= measure_case(measured_networks(model).front(), options, peak, communicator);
+  return measure_algorithms(options, communicator) && is_right;
 }
 
 }  // namespace skewbench::train
