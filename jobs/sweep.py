@@ -171,7 +171,8 @@ class Runner:
     def left(self, running, case, to_run):
         """Estimated seconds until `to_run` cases, the running one first, are done, from what this run did; None before that."""
         epoch = re.match(r"epoch ([\d.]+)", running.line)
-        part = min(float(epoch[1]) / float(case.config["epochs"]), 1.0) if epoch else 0.0
+        length = case.config["epochs"]  # the log counts epochs only, so a run measured in steps counts once it is done
+        part = min(float(epoch[1]) / float(length), 1.0) if epoch and not length.endswith("steps") else 0.0
         spent = self.done + part
         return (time.monotonic() - self.begin) * (to_run - part) / spent if spent > 0 else None
 

@@ -16,6 +16,7 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
     const auto& from = dataset.train_shape().dims;
     if (augmentation.resized_crop || !dataset.larger.empty()) images_.from_h = from[0], images_.from_w = from[1];
   }
+  for (const auto& share : partition) share_sizes_.push_back(std::ssize(share));
   for (int worker = state.first(); worker < state.last(); ++worker)
     feeds_.push_back({{}, partitions::Sampler(partition[static_cast<std::size_t>(worker)], seed, worker)});
 }

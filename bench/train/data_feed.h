@@ -34,7 +34,7 @@ class DataFeed {
   /// The worker's samples of these numbers in its share, each below share_size(worker), as they are: its order of samples and its next
   /// batch do not notice. Valid until the next call for any worker.
   const Batch& batch_of(int worker, std::span<const int64_t> numbers);
-  int64_t share_size(int worker) const { return feeds_[static_cast<std::size_t>(worker - state_.first())].sampler.share_size(); }
+  int64_t share_size(int worker) const { return share_sizes_[static_cast<std::size_t>(worker)]; }  ///< of any rank's worker
 
   /// Samples drawn so far by this rank's workers.
   int64_t samples_drawn() const;
@@ -68,7 +68,7 @@ class DataFeed {
   augment::Problem images_{};
   std::optional<Streams> streams_;
   std::vector<Feed> feeds_;
-  std::vector<int64_t> indices_, passes_;
+  std::vector<int64_t> share_sizes_, indices_, passes_;
   AlignedVector<std::byte> stretched_;
   Copies apart_;  // of batch_of()
   Batch batch_apart_;

@@ -47,8 +47,8 @@ std::vector<int64_t> evaluation_steps(double interval, int64_t steps) {
 }
 
 template <class T>
-Evaluator<T>::Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers)
-    : run_(run), dataset_(dataset), evaluated_(workers_to_evaluate(run.workers(), workers, run.hyper().seed)),
+Evaluator<T>::Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models)
+    : run_(run), dataset_(dataset), models_(run.state(), models), evaluated_(workers_to_evaluate(run.workers(), workers, run.hyper().seed)),
       mean_(run.exchange().transport(), run.exchange().placement(), uncounted_, run.layout().size()),
       distances_(run.memory(), run.exchange().placement().local()) {
   const int64_t count = std::min(samples, dataset.test.count);
@@ -63,26 +63,53 @@ Evaluator<T>::Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t
 
 template <class T>
 EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
+  return evaluate_models(at_start ? run_.x : models_, full, at_start);
+}
+
+template <class T>
+std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool full) {
+  const double start = MPI_Wtime();
+  const exchange::Exchange& of_run = run_.exchange();
+  const bool on_device = run_.memory().on_device();
+  StateTable state(run_.first(), run_.last(), on_device ? run_.memory() : Memory());
+  exchange::Exchange apart(exchange::make_transport(of_run.communicator(), state.memory(), on_device ? "staged" : "mpi"),
+                           of_run.placement(), of_run.topology(), uncounted_, state);
+  gossip::Gossip<T> averaging(apart, run_.exchanged(), {}, run_.layout().size());
+  Vectors<T> x(state, "x", run_.layout().size(), Keep::scratch), mixed(state, "mixed", run_.layout().size(), Keep::scratch);
+  run_.for_each_worker([&](int i) { run_.copy(models_(i), x(i)); });
+  for (int64_t round = 0; round < rounds; ++round) {
+    averaging.run(round, {{x, mixed}});
+    std::swap(x, mixed);
+  }
+  run_.meter().seconds.evaluation += MPI_Wtime() - start;
+  const EvaluationNumbers numbers = evaluate_models(x, full, /*at_start=*/false);
+  std::vector<double> accuracy(static_cast<std::size_t>(run_.workers()), std::numeric_limits<double>::quiet_NaN());
+  for (std::size_t k = 0; k < evaluated_.size(); ++k) accuracy[static_cast<std::size_t>(evaluated_[k])] = numbers.accuracy[k];
+  return accuracy;
+}
+
+template <class T>
+EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, bool at_start) {
   const double start = MPI_Wtime();
   const Batch samples = full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
                              : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
   const int n = run_.workers();
   if (!at_start) run_.complete_models();
   const T* mean = run_.initial();
-  if (!at_start) mean = mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), [&](int i) { return run_.x(i); });
+  if (!at_start) mean = mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
   const auto& communicator = run_.exchange().communicator();
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
   double squares = 0;
-  for (const double term : exchange::all_gather(communicator, run_.exchange().placement(), uncounted_, consensus_terms(mean)))
+  for (const double term : exchange::all_gather(communicator, run_.exchange().placement(), uncounted_, consensus_terms(x, mean)))
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
   const auto share = [&](int64_t correct, double count) {
     return run_.task().has_classes() ? static_cast<double>(correct) / count : std::numeric_limits<double>::quiet_NaN();
   };
-  const std::vector<Evaluation> evaluations = evaluate_workers(samples, full);
+  const std::vector<Evaluation> evaluations = evaluate_workers(x, samples, full);
   for (std::size_t k = 0; k < evaluations.size(); ++k) {
     const auto count =
         static_cast<double>(dataset_.test.workers.empty() ? samples.count : std::ssize(samples_for(evaluated_[k], samples.count, full)));
@@ -100,9 +127,9 @@ EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
 
 /// |x_i - mean|^2 of each local worker.
 template <class T>
-std::vector<double> Evaluator<T>::consensus_terms(const T* mean) {
+std::vector<double> Evaluator<T>::consensus_terms(const Vectors<T>& x, const T* mean) {
   for (int i = run_.first(); i < run_.last(); ++i)  // the gaps are zero in both
-    squared_distance::distance<T>(run_.memory(), run_.layout().statistics_begin(), run_.x(i), mean, distances_.data() + i - run_.first());
+    squared_distance::distance<T>(run_.memory(), run_.layout().statistics_begin(), x(i), mean, distances_.data() + i - run_.first());
   std::vector<double> terms(static_cast<std::size_t>(distances_.size()));
   run_.memory().download(terms.data(), distances_.data(), std::ssize(terms) * static_cast<int64_t>(sizeof(double)));
   return terms;
@@ -110,9 +137,9 @@ std::vector<double> Evaluator<T>::consensus_terms(const T* mean) {
 
 /// Whether the vectors of two local workers are equal in every element.
 template <class T>
-bool Evaluator<T>::are_equal(int one, int other) {
+bool Evaluator<T>::are_equal(const T* one, const T* other) {
   double distance = 0;
-  squared_distance::distance<T>(run_.memory(), run_.layout().size(), run_.x(one), run_.x(other), distances_.data());
+  squared_distance::distance<T>(run_.memory(), run_.layout().size(), one, other, distances_.data());
   run_.memory().download(&distance, distances_.data(), sizeof distance);
   return distance == 0;
 }
@@ -130,7 +157,7 @@ std::vector<int64_t> Evaluator<T>::samples_for(int worker, int64_t count, bool f
 
 /// Each by its own rank. Equal workers have the same result: after an all-reduce one of them is enough.
 template <class T>
-std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Batch& samples, bool full) {
+std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full) {
   std::vector<Evaluation> all(evaluated_.size());
   int last = -1;
   Evaluation evaluation;
@@ -145,9 +172,9 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Batch& samples, boo
         own.insert(own.end(), samples.samples + at * bytes, samples.samples + (at + 1) * bytes);
         labels.push_back(samples.labels[at]);
       }
-      evaluation = run_.task().evaluate(run_.x(i), {std::ssize(labels), own.data(), labels.data()});
-    } else if (last < 0 || !are_equal(i, last)) {
-      evaluation = run_.task().evaluate(run_.x(i), samples);
+      evaluation = run_.task().evaluate(x(i), {std::ssize(labels), own.data(), labels.data()});
+    } else if (last < 0 || !are_equal(x(i), x(last))) {
+      evaluation = run_.task().evaluate(x(i), samples);
     }
     last = i;
     all[k] = evaluation;

@@ -26,8 +26,9 @@ template <class T>
 class Evaluator {
  public:
   /// `samples`: how many class-balanced test samples the evaluations in between use; `workers`: how many workers are
-  /// evaluated, all if there are no more, otherwise a sample keyed by the seed. The references must outlive it.
-  Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers);
+  /// evaluated, all if there are no more, otherwise a sample keyed by the seed. `models` names the vectors of the state to evaluate.
+  /// The references must outlive it.
+  Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models = "x");
 
   const std::vector<int32_t>& evaluated_workers() const { return evaluated_; }
 
@@ -36,15 +37,21 @@ class Evaluator {
   /// at_start: before the first step all workers are equal, and nothing is sent.
   EvaluationNumbers evaluate(bool full, bool at_start = false);
 
+  /// Collective. Each worker's accuracy after `rounds` of gossip averaging from the topology's first phase on; NaN for workers that are
+  /// not evaluated. It works on copies of the models, loses no message and counts no byte.
+  std::vector<double> accuracy_after_gossip(int64_t rounds, bool full);
+
  private:
-  std::vector<double> consensus_terms(const T* mean);
-  bool are_equal(int one, int other);
+  EvaluationNumbers evaluate_models(const Vectors<T>& x, bool full, bool at_start);
+  std::vector<double> consensus_terms(const Vectors<T>& x, const T* mean);
+  bool are_equal(const T* one, const T* other);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
-  std::vector<Evaluation> evaluate_workers(const Batch& samples, bool full);
+  std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
   Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples);
 
   Run<T>& run_;
   const partitions::Dataset& dataset_;
+  const Vectors<T> models_;
   std::vector<int32_t> evaluated_;
   std::vector<int64_t> subset_;  // of the test samples
   AlignedVector<std::byte> subset_samples_;

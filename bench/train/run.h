@@ -51,6 +51,12 @@ class Vectors {
  public:
   Vectors(StateTable& state, const char* name, int64_t length, Keep keep)
       : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Holds::vector, keep)) {}
+  /// Vectors that have been declared already.
+  Vectors(StateTable& state, const std::string& name)
+      : state_(&state),
+        handle_(static_cast<int>(std::ranges::find(state.arrays(), name, &StateTable::Array::name) - state.arrays().begin())) {
+    REQUIRE(handle_ < std::ssize(state.arrays()), "no vectors named {} have been declared", name);
+  }
   T* operator()(int worker) const { return state_->worker<T>(handle_, worker).data(); }
 
  private:
@@ -120,6 +126,13 @@ class Run {
   StateTable& state() { return state_; }
   Memory memory() const { return state_.memory(); }
   DataFeed& feed() { return feed_; }
+
+  /// The samples of so many steps, divided by the size of the training set.
+  double epoch_after(int64_t steps) const {
+    return static_cast<double>(steps * hyper_.batch * workers()) / static_cast<double>(feed_.dataset().train.count);
+  }
+  /// Not rounded. The factor makes an exact half round up despite floating-point error, for the last step, evaluations and rounds alike.
+  double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
 
   int64_t step() const { return step_; }
   double epoch() const { return epoch_; }                                    ///< passes over all samples before this step

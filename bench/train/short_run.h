@@ -33,7 +33,7 @@ inline Outcome train(const Settings& settings, const CaseData& data, const excha
   Training<float> training(settings, data.dataset, data.partition, communicator);
   Run<float>& run = training.run();
   const exchange::Placement& placement = run.exchange().placement();
-  Evaluator<float> evaluator(run, data.dataset, settings.eval_samples, settings.eval_workers);
+  Evaluator<float> evaluator(run, data.dataset, settings.eval_samples, settings.eval_workers, settings.evaluated);
 
   Outcome outcome;
   outcome.first = placement.first();

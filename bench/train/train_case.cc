@@ -110,11 +110,14 @@ class TrainingRun {
     if (settings_.preflight)
       preflight_ = preflight(settings_, data_.dataset, out, exchange_, run_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
-      evaluator_ = std::make_unique<Evaluator<T>>(run_, data_.dataset, settings_.eval_samples, settings_.eval_workers);
-      REQUIRE(epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
+      evaluator_ = std::make_unique<Evaluator<T>>(run_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
+      if (settings_.eval_gossip > 0)
+        run_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
+                    [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
+      REQUIRE(run_.epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
               settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
       steps_ = std::llround(steps_in(settings_.epochs));
-      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs, steps_in(1));
+      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, run_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
     if (!settings.trajectory) past_ = checkpoints_.read(run_.state(), recorded_names());
@@ -125,13 +128,13 @@ class TrainingRun {
   }
 
   std::string execute() {
-    Progress progress(stdout, communicator_.rank() == 0, steps_, settings_.epochs);
+    Progress progress(stdout, communicator_.rank() == 0, steps_,
+                      settings_.epochs.is_steps ? run_.epoch_after(steps_) : settings_.epochs.count);
     progress.headline(settings_.case_string);
     progress.headline(summary());
     if (settings_.preflight) progress.headline("preflight: " + preflight_);
     if (!warning_.empty()) progress.headline("WARNING: " + warning_);
-    const auto evaluations =
-        evaluation_steps(settings_.eval_every_is_steps ? settings_.eval_every : steps_in(settings_.eval_every), steps_);
+    const auto evaluations = evaluation_steps(steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress.headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress.headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
@@ -141,7 +144,7 @@ class TrainingRun {
     if (settings_.trajectory) append_trajectory();
     auto next = std::ranges::upper_bound(evaluations, first);
     for (int64_t step = first; step < steps_; ++step) {
-      training_.step(epoch_after(step));
+      training_.step(run_.epoch_after(step));
       if (settings_.trajectory) append_trajectory();
       progress.step(step + 1, MPI_Wtime() - start_);
       const bool is_due = step + 1 == *next;
@@ -156,6 +159,7 @@ class TrainingRun {
         const bool full = evaluations.end() - next < settings_.eval_full;  // `next` is the one after this
         // The last steps change models that no training loss is taken of any more.
         if (const std::string reason = record(step + 1, full, progress); !reason.empty()) return diverged(reason, progress);
+        if (has_reached_target(step + 1)) steps_ = step + 1;
       }
       if (step + 1 < steps_ && !settings_.trajectory && write_checkpoint(step + 1, progress)) return "STOPPED";
     }
@@ -167,13 +171,13 @@ class TrainingRun {
   }
 
  private:
-  /// The samples of so many steps, divided by the size of the training set.
-  double epoch_after(int64_t steps) const {
-    return static_cast<double>(steps * settings_.hyper.batch * settings_.workers) / static_cast<double>(data_.dataset.train.count);
-  }
+  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : run_.steps_in(duration.count); }
 
-  /// Not rounded. The factor makes an exact half round up despite floating-point error, for the last step and evaluations alike.
-  double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
+  /// Whether the evaluation after this step meets --stop-at. A continued run may know later rows already.
+  bool has_reached_target(int64_t step) const {
+    const EvaluationRow& row = past_.rows.back();
+    return settings_.stop_at && row.step == step && row.loss_of_average - run_.task().lowest_loss() <= *settings_.stop_at;
+  }
 
   /// Empty unless the run has ended between two periodic averages.
   std::string warning_between_averages() const {
@@ -289,7 +293,7 @@ class TrainingRun {
     }
     EvaluationRow row;
     row.step = step;
-    row.epoch = epoch_after(step);
+    row.epoch = run_.epoch_after(step);
     row.full = full;
     row.train_loss = mean_training_loss(step);
     int64_t samples = run_.feed().samples_drawn();
@@ -303,6 +307,7 @@ class TrainingRun {
     row.loss_of_average = numbers.loss_of_average;
     row.accuracy_of_average = numbers.accuracy_of_average;
     row.consensus_distance = numbers.consensus_distance;
+    if (step == steps_ && settings_.eval_gossip > 0) after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
     gather_costs(row);
     gather_recorded(row);
     write([&](ResultFile& file) { file.append(row); });
@@ -432,6 +437,7 @@ class TrainingRun {
   exchange::Exchange& exchange_ = run_.exchange();
   const exchange::Placement& placement_ = exchange_.placement();
   std::unique_ptr<Evaluator<T>> evaluator_;
+  std::vector<double> after_gossip_;  // [worker]; empty before the last step
   std::string preflight_;             // what it saw
   TextPairs topology_texts_;          // rank 0
   std::unique_ptr<ResultFile> file_;  // rank 0

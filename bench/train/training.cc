@@ -94,7 +94,7 @@ template <class T>
 void Training<T>::step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  run_->set_step(steps, epoch, settings_.learning_rate.at(epoch));
+  run_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps));
   algorithm_->step();
   ++steps;
 }

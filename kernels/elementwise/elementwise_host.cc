@@ -32,9 +32,8 @@ void image_to_real_host(int64_t pixels, int64_t channels, const uint8_t* images,
     for (int64_t p = 0; p < pixels; ++p) out[p] = (static_cast<float>(images[p]) - m) * s;
     return;
   }
-  // Rows of kRow pixels with mean and scale written out for every byte: one vectorised loop for any channel count.
-  constexpr int64_t kRow = 16;
-  const int64_t row = kRow * channels;
+  // Rows of whole pixels with mean and scale written out for every byte: one vectorised loop for any channel count.
+  const int64_t row = channels < 64 ? 16 * channels : channels;
   std::vector<float> means(static_cast<std::size_t>(row)), scales(static_cast<std::size_t>(row));
   for (int64_t i = 0; i < row; ++i) {
     means[static_cast<std::size_t>(i)] = mean[i % channels];

@@ -52,9 +52,10 @@ struct AlgorithmEntry {
   void (*runs_on)(const topology::Topology&);
   std::string tested_on;  ///< a topology for 3 to 8 workers; what a refusal suggests
   std::vector<Parameter> parameters{};
-  bool bears_losses = false;      ///< its source says what a worker does without a message: --drop is refused otherwise
-  bool has_own_weights = false;   ///< it does not average by the topology's mixing weights: --weights is refused
-  bool sends_samples = false;     ///< or what a network makes of them: quadratics, whose samples are functions, are refused
+  const char* before_mixing = nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
+  bool bears_losses = false;            ///< its source says what a worker does without a message: --drop is refused otherwise
+  bool has_own_weights = false;         ///< it does not average by the topology's mixing weights: --weights is refused
+  bool sends_samples = false;           ///< or what a network makes of them: quadratics, whose samples are functions, are refused
   double eigenvalues_above = -2;  ///< of symmetric mixing weights; with others training may diverge, and a warning says so. -2: any weights
   Codecs codecs = Codecs::none;
   Knob knob{};  ///< with one, a parameter `over` of another algorithm can name this one

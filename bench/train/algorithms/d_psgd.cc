@@ -25,6 +25,7 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                 .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
                                 .runs_on = any_graph,
                                 .tested_on = "ring",
+                                .before_mixing = "half_step",
                                 .bears_losses = true}};
 
 }  // namespace skewbench::train

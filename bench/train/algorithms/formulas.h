@@ -216,8 +216,14 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
       {"dgc", dgc},
       {"fedavg",
        [](World& all) {
+         const int64_t epochs = all.parameters().count("epochs");  // of one step each: a worker has one sample
+         const int64_t step = all.step, round = epochs > 0 ? epochs : all.parameters().count("every");
+         const bool resets = all.parameters().word("momentum") == "reset";
+         if (resets) all.step %= round;  // Adam counts from the last reset
          all.x = all.x + all.update(all.gradient(all.x));
-         if ((all.step + 1) % all.parameters().count("every") != 0) return;
+         all.step = step;
+         if ((step + 1) % round != 0) return;
+         if (resets) all.keep("m") = all.keep("v") = all.zeros();
          all.x = all.mean() * all.x;
          for (int k = 0; k < 2; ++k) all.tell_everything();
        }},

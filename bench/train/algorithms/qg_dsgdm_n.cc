@@ -67,6 +67,7 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
          {{"mu", "0.9", "[0, 1)", "share of the momentum that stays when it takes in a step of the averaged models"},
           {"adam", "published", "published | local_first",
            "with --optimizer adam, as in the paper's runs by its author's word; or with a local first moment, the code's default since"}},
+     .before_mixing = "half_step",
      .bears_losses = true}};
 
 }  // namespace skewbench::train

@@ -40,6 +40,7 @@ const Registered<RelaySgd> relaysgd{
          {{"missing", "initial", "initial | own | previous | counts",
            "stands in for models that have not arrived: the initial one, the worker's own, its last average; counts: nothing, the mean "
            "is of those that have"}},
+     .before_mixing = "half_step",
      .bears_losses = true,
      .has_own_weights = true}};
 

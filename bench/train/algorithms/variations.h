@@ -17,14 +17,15 @@ inline std::vector<std::string> algorithm_names() {
 }
 
 /// An algorithm or a codec with its defaults, then with each other word of each parameter, and with another number of each number. They
-/// come with small counts: what happens every 48 steps would not happen in a test.
+/// come with small counts: what happens every 48 steps would not happen in a test. A count that is off by default is tried alone.
 template <class Entry>
 std::vector<std::string> variations(const Entry& entry) {
   const auto small = [](const Parameter& count) { return std::string(count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2"); };
   std::vector<std::string> all = {entry.name};
   std::string counts;
   for (const Parameter& parameter : entry.parameters)
-    if (parameter.range.ends_with("..") && parameter.standard != "2") counts += "," + parameter.name + "=" + small(parameter);
+    if (parameter.range.ends_with("..") && parameter.standard != "2" && parameter.standard != "0")
+      counts += "," + parameter.name + "=" + small(parameter);
   const auto add = [&](const Parameter& parameter, const std::string& value, const std::string& others = "") {
     if (value != parameter.standard) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);
   };

@@ -188,10 +188,11 @@ double Architecture::flops_per_sample(double (conv2d::Problem::*of_convolution)(
   return flops;
 }
 
-void Architecture::start_from_fan_in() {
+void Architecture::start_from_fan_in(bool with_biases) {
   for (std::size_t t = 0; t < initial_.size(); ++t) {
     const Tensor& tensor = layout_.tensors()[t];
     if (tensor.kind == TensorKind::weight) initial_[t] = {Initial::uniform, 1 / std::sqrt(static_cast<double>(tensor.columns))};
+    if (tensor.kind == TensorKind::bias && with_biases) initial_[t] = initial_[t - 1];  // a bias follows its weight
   }
 }
 

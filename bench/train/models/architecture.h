@@ -140,8 +140,8 @@ class Architecture {
   int concatenate(const std::string& name, int input, int other);  ///< along the channels
 
   /// Replaces what the publication says by the usual rule of today's frameworks: every weight uniform within
-  /// +-1/sqrt(inputs of its unit), which needs no long warm-up. Biases and norms stay as published.
-  void start_from_fan_in();
+  /// +-1/sqrt(inputs of its unit), which needs no long warm-up. Norms stay as published, and so do biases unless `with_biases`.
+  void start_from_fan_in(bool with_biases = false);
 
   /// Ends the description: running statistics become the last range of the layout. The last activation is the logits that answer.
   void finish();

@@ -60,7 +60,6 @@ Architecture make_architecture(const std::string& name, const ModelOptions& opti
   Architecture architecture = model.make(options);
   architecture.layer_seed = options.seed;
   architecture.run_samples = options.run_samples;
-  if (options.start_from_fan_in) architecture.start_from_fan_in();
   return architecture;
 }
 

@@ -17,9 +17,8 @@ struct ModelOptions {
   Norm norm = Norm::group;
   int64_t groups = 2;  ///< of every group norm
   bool frozen_statistics = false;
-  bool start_from_fan_in = false;  ///< instead of the published initial values
-  uint64_t seed = 0;               ///< of dropout
-  double run_samples = 0;          ///< that a worker draws in the whole run; 0: unknown
+  uint64_t seed = 0;       ///< of dropout
+  double run_samples = 0;  ///< that a worker draws in the whole run; 0: unknown
 };
 
 // Each describes its network, or refuses options that make none in one sentence.

@@ -39,7 +39,7 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
     : architecture_(std::move(architecture)), kernels_(std::move(kernels)), mean_(memory(), std::ssize(transform.mean)),
       scale_(memory(), std::ssize(transform.scale)), losses_(memory()), auxiliary_losses_(memory()), part_(memory()),
       seconds_(architecture_.nodes().size()) {
-  const int64_t channels = architecture_.shape(0).c;
+  const int64_t channels = mean_.size() == architecture_.shape(0).size() ? mean_.size() : architecture_.shape(0).c;
   REQUIRE(mean_.size() == channels && scale_.size() == channels, "an input of {} channels needs as many means and scales, not {} and {}",
           channels, mean_.size(), scale_.size());
   for (const auto& [values, buffer] : {std::pair(&transform.mean, &mean_), std::pair(&transform.scale, &scale_)}) {
@@ -156,7 +156,7 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers throug
   const Shape& shape = architecture_.shape(0);
   const int64_t n = staged.count;
   if (through.begin == 0)
-    kernels_->image_to_real(n * shape.h * shape.w, shape.c, staged.images, mean_.data(), scale_.data(), activation(0));
+    kernels_->image_to_real(n * shape.size() / mean_.size(), mean_.size(), staged.images, mean_.data(), scale_.data(), activation(0));
   double start = now();
   for (std::size_t i = through.begin; i < through.end; ++i) {
     const LayerNode& node = nodes_[i].node;

@@ -23,7 +23,7 @@ namespace skewbench::train {
 
 /// (byte - mean[c]) * scale[c] is what the network sees.
 struct InputTransform {
-  std::vector<float> mean, scale;  ///< per channel
+  std::vector<float> mean, scale;  ///< per channel, or per byte of an image
 };
 
 /// Where the time of a layer went since the network was made.

@@ -8,6 +8,12 @@
 
 namespace skewbench::train {
 
+Duration parse_duration(const std::string& text, const std::string& what) {
+  constexpr std::string_view kUnit = "steps";
+  if (!text.ends_with(kUnit)) return {parse_number(text, what), false};
+  return {static_cast<double>(parse_integer(text.substr(0, text.size() - kUnit.size()), "the steps of " + what)), true};
+}
+
 LearningRate::LearningRate(double base, const std::string& schedule) : base_(base) {
   REQUIRE(base > 0, "--lr must be positive, not {}", base);
   if (schedule == "constant") return;
@@ -19,14 +25,14 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
     const auto [first, second, has_second] = split_argument(argument);
     if (name == "warmup" && has_argument && !has_second) {
       REQUIRE(!std::exchange(has_warmup, true), "--lr-schedule '{}' warms up twice", schedule);
-      warmup_epochs_ = parse_number(first, "the epochs of '" + part + "'");
-      REQUIRE(warmup_epochs_ >= 0, "'{}' in --lr-schedule lasts fewer than 0 epochs", part);
+      warmup_ = parse_duration(first, "the time in '" + part + "'");
+      REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule lasts fewer than 0 epochs", part);
     } else if (name == "inverse" && has_argument && !has_second) {
-      halving_epochs_ = parse_number(first, "the epochs of '" + part + "'");
-      REQUIRE(halving_epochs_ > 0, "'{}' in --lr-schedule needs a positive number of epochs", part);
+      halving_ = parse_duration(first, "the time in '" + part + "'");
+      REQUIRE(halving_.count > 0, "'{}' in --lr-schedule needs a positive number of epochs", part);
     } else if (name == "decay" && has_second) {
-      decays_.push_back({parse_number(first, "the epoch of '" + part + "'"), parse_number(second, "the factor of '" + part + "'")});
-      REQUIRE(decays_.back().epoch >= 0 && decays_.back().factor > 0,
+      decays_.push_back({parse_duration(first, "the time in '" + part + "'"), parse_number(second, "the factor of '" + part + "'")});
+      REQUIRE(decays_.back().from.count >= 0 && decays_.back().factor > 0,
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
       fail("--lr-schedule is constant, or warmup:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS parts with commas between, not '{}'", part);
@@ -34,11 +40,12 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
   }
 }
 
-double LearningRate::at(double epoch) const {
-  double rate = epoch < warmup_epochs_ ? base_ * epoch / warmup_epochs_ : base_;
+double LearningRate::at(double epoch, int64_t step) const {
+  const auto now = [&](const Duration& unit) { return unit.is_steps ? static_cast<double>(step) : epoch; };
+  double rate = now(warmup_) < warmup_.count ? base_ * now(warmup_) / warmup_.count : base_;
   for (const Decay& decay : decays_)
-    if (epoch >= decay.epoch) rate *= decay.factor;
-  return halving_epochs_ > 0 ? rate / (1 + epoch / halving_epochs_) : rate;
+    if (now(decay.from) >= decay.from.count) rate *= decay.factor;
+  return halving_.count > 0 ? rate / (1 + now(halving_) / halving_.count) : rate;
 }
 
 }  // namespace skewbench::train

@@ -27,9 +27,10 @@ int64_t positive(const Options& options, const std::string& name, int64_t most) 
   return value;
 }
 
-double positive_number(const Options& options, const std::string& name, double most) {
-  const double value = options.number(name);
-  REQUIRE(value > 0 && value <= most, "--{} must be positive and at most {}, not {}", name, most, options.text(name));
+Duration positive_duration(const Options& options, const std::string& name) {
+  const Duration value = parse_duration(options.text(name), "--" + name);
+  const double most = value.is_steps ? 1e9 : 1e6;
+  REQUIRE(value.count > 0 && value.count <= most, "--{} must be positive and at most {}, not {}", name, most, options.text(name));
   return value;
 }
 
@@ -89,20 +90,41 @@ device::Choice parse_kernels(const std::string& text, bool on_device) {
   return choice;
 }
 
-constexpr std::string_view kSteps = "steps";
-
-/// "50steps" -> 50
-double parse_steps(const std::string& text) {
-  const int64_t steps = parse_integer(text.substr(0, text.size() - kSteps.size()), "the steps of --eval-every");
-  REQUIRE(steps >= 1, "the steps of --eval-every must be at least 1, not {}", steps);
-  return static_cast<double>(steps);
-}
-
-std::vector<std::string> algorithms_that_bear_losses() {
+/// The names of the algorithms whose entry sets this field, with commas between.
+template <class Field>
+std::string algorithms_with(Field AlgorithmEntry::* field) {
   std::vector<std::string> names;
   for (const AlgorithmEntry& entry : algorithm_table())
-    if (entry.bears_losses) names.push_back(entry.name);
-  return names;
+    if (entry.*field) names.push_back(entry.name);
+  return fmt::format("{}", fmt::join(names, ", "));
+}
+
+/// Checks and stores the options that say when and how the models are evaluated.
+void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
+  settings.eval_every = positive_duration(options, "eval-every");
+  settings.eval_samples = positive(options, "eval-samples", int64_t{1} << 40);
+  settings.eval_full = options.integer("eval-full");
+  REQUIRE(settings.eval_full >= 0, "--eval-full must be at least 0, not {}", settings.eval_full);
+  settings.eval_workers = static_cast<int>(positive(options, "eval-workers", std::numeric_limits<int>::max()));
+  one_of(options, "eval-point", {"after_mixing", "before_mixing"});
+  if (options.text("eval-point") == "before_mixing") {
+    REQUIRE(algorithm.before_mixing, "--eval-point before_mixing: {} keeps no model between a local step and mixing; {} do", algorithm.name,
+            algorithms_with(&AlgorithmEntry::before_mixing));
+    settings.evaluated = algorithm.before_mixing;
+  }
+  if (options.integer("eval-gossip") != 0) {
+    settings.eval_gossip = positive(options, "eval-gossip", 1'000'000);
+    REQUIRE(settings.has_images, "--eval-gossip {} records an accuracy; {} has none", settings.eval_gossip, options.text("model"));
+    REQUIRE(settings.topology.weights.size() == settings.topology.graphs.size(), "--eval-gossip {} needs mixing weights; {} has none",
+            settings.eval_gossip, options.text("topology"));
+  }
+  if (const std::string& target = options.text("stop-at"); target != "none") {
+    settings.stop_at = options.number("stop-at");
+    REQUIRE(*settings.stop_at > 0, "--stop-at must be positive, not {}", target);
+    REQUIRE(settings.is_quadratics, "--stop-at {} is for quadratics, whose optimum is known, not for {}", target, options.text("model"));
+    REQUIRE(settings.eval_samples >= settings.workers, "--stop-at {} needs the loss of all {} functions, but --eval-samples is {}", target,
+            settings.workers, settings.eval_samples);
+  }
 }
 
 }  // namespace
@@ -182,7 +204,11 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);
   one_of(options, "exchange", {"auto", "shared", "mpi", "neighbours", "staged", "nccl"});
   exchange::require_way(options.text("exchange"), settings.on_device);
-  one_of(options, "init", {"published", "fan-in"});
+  one_of(options, "init", {"published", "fan-in", "pytorch"});
+  one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean"});
+  REQUIRE(has_images || options.text("init") != "pytorch", "--init pytorch initialises layers; {} has none", options.text("model"));
+  REQUIRE(has_images || options.text("pixels") == "standard", "--pixels {} scales images; {} has none", options.text("pixels"),
+          options.text("model"));
   one_of(options, "running-stats", {"local", "mixed", "frozen"});
   REQUIRE(has_images || !algorithm.entry.sends_samples, "{} works on images; {} has none", algorithm.entry.name, options.text("model"));
   REQUIRE(has_images || !settings.augmentation.any(), "--augment {} changes images; {} has none", options.text("augment"),
@@ -206,14 +232,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.hyper.seed = static_cast<uint64_t>(seed);
   settings.hyper.algorithm = algorithm.parameters;
   settings.hyper.codec = codec;
-  settings.epochs = positive_number(options, "epochs", 1e6);
-  settings.eval_every_is_steps = options.text("eval-every").ends_with(kSteps);
-  settings.eval_every =
-      settings.eval_every_is_steps ? parse_steps(options.text("eval-every")) : positive_number(options, "eval-every", 1e6);
-  settings.eval_samples = positive(options, "eval-samples", int64_t{1} << 40);
-  settings.eval_full = options.integer("eval-full");
-  REQUIRE(settings.eval_full >= 0, "--eval-full must be at least 0, not {}", settings.eval_full);
-  settings.eval_workers = static_cast<int>(positive(options, "eval-workers", std::numeric_limits<int>::max()));
+  settings.epochs = positive_duration(options, "epochs");
+  read_evaluation(options, algorithm.entry, settings);
   settings.holdout = options.integer("holdout");
   REQUIRE(settings.holdout >= 0, "--holdout must be at least 0, not {}", settings.holdout);
   REQUIRE(!is_quadratics || settings.holdout == 0, "--holdout {} takes samples from training; every function of quadratics is needed",
@@ -221,7 +241,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.drop = options.number("drop");
   REQUIRE(settings.drop >= 0 && settings.drop < 1, "--drop must be in [0, 1), not {}", options.text("drop"));
   REQUIRE(settings.drop == 0 || algorithm.entry.bears_losses, "--drop {}: {} and its source have no rule for lost messages; {} have one",
-          options.text("drop"), algorithm.entry.name, fmt::join(algorithms_that_bear_losses(), ", "));
+          options.text("drop"), algorithm.entry.name, algorithms_with(&AlgorithmEntry::bears_losses));
   const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
     return SpreadValues(std::string("--") + name, options.text(name), limits, workers, settings.hyper.seed, purpose);
   };

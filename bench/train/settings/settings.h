@@ -28,9 +28,10 @@ struct Settings {
   Hyperparameters hyper;
   bool on_device = false;
   device::Choice kernels{};  ///< on a device
-  double epochs = 3;
-  double eval_every = 1;  ///< epochs, or steps
-  bool eval_every_is_steps = false;
+  Duration epochs{3}, eval_every{1};
+  std::optional<double> stop_at{};  ///< suboptimality at which the run ends early
+  std::string evaluated = "x";      ///< name of the vectors in the state that are evaluated
+  int64_t eval_gossip = 0;          ///< rounds of averaging after the last step
   int64_t eval_samples = 2000, eval_full = 1;
   int eval_workers = 64;
   int64_t holdout = 0;                   ///< training samples that are evaluated instead of the test set

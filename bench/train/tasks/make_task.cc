@@ -42,10 +42,25 @@ QuadraticsData quadratics_of(const Settings& settings) {
   return data;
 }
 
-/// What a network sees of a byte: (byte - mean) / std per channel of the training set. (The published LeNet is fed bytes
-/// less a mean image; with a norm behind its first convolution the scale makes little difference: 80.0 against 79.4 % in
-/// three epochs of all_reduce_sgd on Fashion-MNIST.)
-InputTransform input_transform(const partitions::Dataset& dataset) {
+/// The mean of the training images, byte by byte.
+std::vector<float> mean_image(const partitions::Dataset& dataset) {
+  REQUIRE(dataset.larger.empty(), "--pixels 0..255-mean needs training and test images of one size; those of {} differ", dataset.name);
+  std::vector<int64_t> sums(static_cast<std::size_t>(dataset.shape.bytes()));
+  for (int64_t i = 0; i < dataset.train.count; ++i) {
+    const std::byte* byte = dataset.train.sample(i, dataset.shape);
+    for (int64_t& sum : sums) sum += std::to_integer<int>(*byte++);
+  }
+  std::vector<float> mean;
+  for (const int64_t sum : sums) mean.push_back(static_cast<float>(static_cast<double>(sum) / static_cast<double>(dataset.train.count)));
+  return mean;
+}
+
+/// The transform that --pixels names. The standard one is (byte - mean) / std per channel of the training set.
+InputTransform input_transform(const std::string& pixels, const partitions::Dataset& dataset) {
+  const auto per_channel = [&](float value) { return std::vector<float>(dataset.channel_mean.size(), value); };
+  if (pixels == "-1..1") return {per_channel(127.5f), per_channel(1 / 127.5f)};
+  if (pixels == "0..1") return {per_channel(0), per_channel(1 / 255.0f)};
+  if (pixels == "0..255-mean") return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
   InputTransform transform;
   for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
     REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
@@ -158,16 +173,18 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
     return std::make_unique<CopyThroughTask>(std::move(task), memory);
   };
   if (!settings.has_images) return on_host(std::make_unique<Pca>(dims[0]));
+  const double run_samples = settings.epochs.is_steps ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
+                                                      : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
   const ModelOptions options{.input = {dims[0], dims[1], dims[2]},
                              .classes = dataset.classes,
                              .norm = settings.norm,
                              .groups = settings.groups,
                              .frozen_statistics = settings.hyper.freeze_statistics,
-                             .start_from_fan_in = settings.options.text("init") == "fan-in",
                              .seed = settings.hyper.seed,
-                             .run_samples = settings.epochs * static_cast<double>(dataset.train.count) / settings.workers};
+                             .run_samples = run_samples};
   Architecture architecture = make_architecture(settings.options.text("model"), options);
-  const InputTransform transform = input_transform(dataset);
+  if (const std::string& init = settings.options.text("init"); init != "published") architecture.start_from_fan_in(init == "pytorch");
+  const InputTransform transform = input_transform(settings.options.text("pixels"), dataset);
   const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
   if (!memory.on_device() || kernels == Kernels::ref)
     return on_host(std::make_unique<NetworkTask>(std::move(architecture), transform, kernels, settings.threads));
