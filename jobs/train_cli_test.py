@@ -165,12 +165,21 @@ class NamesAndSizes(TrainTest):
 
     def test_zero_negative_and_foreign_numbers(self):
         self.refuse_all([(f"--{name}", f"--{name} {value}") for name, values in {
-            "workers": "0 -4 1.5 many", "batch": "0 -1", "epochs": "0 -1 nan", "eval-every": "0 0steps 1.5steps steps",
+            "workers": "0 -4 1.5 many", "batch": "0 -1", "epochs": "0 -1 nan 0steps 1.5steps", "eval-every": "0 0steps 1.5steps steps",
             "eval-samples": "0 -5", "eval-full": "-1", "eval-workers": "0", "holdout": "-1 1.5", "drop": "-0.1 1", "seed": "-1 x",
-            "lr": "-0.1 nan inf 1e 0,1", "momentum": "-0.1 1", "weight-decay": "-1 inf",
+            "lr": "-0.1 nan inf 1e 0,1", "momentum": "-0.1 1", "weight-decay": "-1 inf", "eval-gossip": "-1 x", "stop-at": "0 x 0.1",
+            "pixels": "0.1", "eval-point": "before",
         }.items() for value in values.split()])
         self.refuse_all([("decay", "--lr-schedule decay:1"), ("warmup", "--lr-schedule warmup:-1"),
                          ("decay", "--lr-schedule decay:1:x"), ("empty part", "--lr-schedule ,")])
+
+    def test_options_that_do_not_apply(self):
+        self.refuse_all([(f"{option} .* quadratics has none", f"--dataset quadratics {option}")
+                         for option in ("--pixels 0..1", "--init pytorch", "--eval-gossip 5")])
+        self.refuse_all([("gradient_tracking keeps no model .* d_psgd", "--algorithm gradient_tracking --eval-point before_mixing"),
+                         ("all 16 functions", "--dataset quadratics --stop-at 0.1 --eval-samples 4")])
+        for algorithm in ("fedavg:epochs=1,every=5", "skewscout:over=fedavg,epochs=1"):
+            self.assert_refused("length of a round twice", *small(algorithm=algorithm, topology="complete"))
 
     def test_cases(self):
         self.refuse_all([("train:", "--case trian:x"), ("case", "--case train:fashion_mnist/lenet"),

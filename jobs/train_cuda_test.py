@@ -86,6 +86,12 @@ class Runs(CudaTest):
         self.assertEqual([key for key in BITS if key != "consensus_distance" and device[key] != host[key]], [])
         self.assertEqual((environment["device"], environment["exchange"]), ("host", "shared memory"))
 
+    def test_evaluation_before_mixing_and_local_epochs_give_the_hosts_bits(self):
+        for options in ({"eval-point": "before_mixing", "eval-gossip": "2"},
+                        {"algorithm": "fedavg:epochs=1,momentum=reset", "topology": "complete", "epochs": "2"}):
+            device, host = (self.result({**options, "kernels": "ref", "device": name}, 2)[0] for name in ("cuda", "host"))
+            self.assertEqual([key for key in BITS if key != "consensus_distance" and device[key] != host[key]], [])
+
     def test_a_version_can_be_named(self):
         first, _ = self.result({"kernels": "hand:linear=direct,mix=strided"}, 1)
         self.assertEqual(first["payload_bytes"], self.result({}, 1)[0]["payload_bytes"])
