@@ -243,7 +243,7 @@ def environment():
     return values
 
 
-def _processes():
+def processes():
     """{process: (its name, its parent, its session)}, without those that have ended."""
     found = {}
     for entry in Path("/proc").iterdir():
@@ -261,14 +261,14 @@ def _processes():
 _sessions = {}  # {leader: its own and those that its launcher opened}, as a process whose parent is gone does not tell
 
 
-def _session(leader):
+def session_members(leader):
     """Processes of the session that `leader` opened. Open MPI gives each rank its own process group; MPICH 4.2 its own session, which
     counts. Sessions that others open are to outlive them, like that of _guard()."""
-    processes, known = _processes(), _sessions.setdefault(leader, {leader})
-    launchers = {process for process, (name, *_) in processes.items() if name.startswith(("mpi", "hydra"))}
-    while more := {session for _, parent, session in processes.values() if parent in launchers and processes[parent][2] in known} - known:
+    table, known = processes(), _sessions.setdefault(leader, {leader})
+    launchers = {process for process, (name, *_) in table.items() if name.startswith(("mpi", "hydra"))}
+    while more := {session for _, parent, session in table.values() if parent in launchers and table[parent][2] in known} - known:
         known |= more
-    return [process for process, (*_, session) in processes.items() if session in known]
+    return [process for process, (*_, session) in table.items() if session in known]
 
 
 def catch_signals(handler=lambda number, _: sys.exit(128 + number)):
@@ -285,7 +285,7 @@ def request_checkpoint(process, patience=10.0):
     """
     deadline = time.monotonic() + patience
     while process.poll() is None and time.monotonic() < deadline:
-        for member in sorted(_session(process.pid)):
+        for member in sorted(session_members(process.pid)):
             with contextlib.suppress(OSError):
                 status = Path(f"/proc/{member}/status").read_bytes()
                 masks = re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)
@@ -296,7 +296,8 @@ def request_checkpoint(process, patience=10.0):
     process.send_signal(signal.SIGUSR1)
 
 
-def _send(number, targets):
+def send_signal(number, targets):
+    """Sends a signal to those of the processes that still exist."""
     for target in targets:
         with contextlib.suppress(ProcessLookupError):
             os.kill(target, number)
@@ -304,9 +305,9 @@ def _send(number, targets):
 
 def suspend(process):
     """Stops `process`, all it started and this process until this one is continued. Ctrl-Z does not reach another session."""
-    members = _session(process.pid)
-    _send(signal.SIGSTOP, [*members, os.getpid()])
-    _send(signal.SIGCONT, members)
+    members = session_members(process.pid)
+    send_signal(signal.SIGSTOP, [*members, os.getpid()])
+    send_signal(signal.SIGCONT, members)
 
 
 def run(command, quiet=False):
@@ -323,7 +324,7 @@ def run(command, quiet=False):
 def who_passes_on(leader):
     """Whom to tell that `leader` and all it started shall end. An MPI launcher ends its ranks and cleans up after itself; but Open MPI 5
     gives them 0.3 s then, and drops what they say. Where a rank ends by itself, versions 4 and 5 let the others speak."""
-    for process, (_, parent, _) in _processes().items():
+    for process, (_, parent, _) in processes().items():
         with contextlib.suppress(OSError):
             if parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{process}/environ").read_bytes():
                 return process
@@ -333,10 +334,10 @@ def who_passes_on(leader):
 def end(process, grace=5.0):
     """Ends a process started with start_new_session=True and all it started: SIGTERM, `grace` seconds, SIGKILL."""
     for number, wait in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
-        targets = [who_passes_on(process.pid)] if number == signal.SIGTERM and process.poll() is None else _session(process.pid)
-        _send(number, targets)
+        targets = [who_passes_on(process.pid)] if number == signal.SIGTERM and process.poll() is None else session_members(process.pid)
+        send_signal(number, targets)
         deadline = time.monotonic() + wait
         while time.monotonic() < deadline:
-            if process.poll() is not None and not _session(process.pid):
+            if process.poll() is not None and not session_members(process.pid):
                 return
             time.sleep(0.05)

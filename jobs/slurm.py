@@ -1,4 +1,4 @@
-"""Turns a sweep file into a Slurm job array: one task a case, on nodes as a cluster file describes them (jobs/clusters/).
+"""Turns a sweep file into Slurm job arrays. Each job runs as many cases side by side as a node takes (jobs/clusters/).
 
     build/venv/bin/python jobs/slurm.py SWEEP.toml CLUSTER.toml [--build build] [--dry-run]
 
@@ -25,44 +25,26 @@ from jobs import grid, launch, states
 from jobs.grid import relative
 
 OPTIONS = {"partition": "", "account": "", "nodes": 1, "ranks-per-node": 1, "threads-per-rank": 1, "gpus-per-rank": 0, "binding": "core",
-           "modules": [], "time": "", "launcher": "mpirun", "at-once": 0, "march": "", "sbatch": []}
+           "modules": [], "time": "", "launcher": "mpirun", "at-once": 0, "march": "", "sbatch": [], "cases-per-node": 0,
+           "gb-per-case": 0, "gb-per-node": 0}
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
 LONGEST_ARRAY = 1000  # Slurm takes no higher number of a task, unless its administrator has raised MaxArraySize
 # Variables of an enclosing allocation or of the shell that would override the job's own in srun and mpirun, or make sbatch block.
 NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
+# Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
+FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
 
-SCRIPT = """\
+HEADER = """\
 #!/bin/bash{login}
-#SBATCH --job-name={name} --array=1-{count}{at_once}
+#SBATCH --job-name={name} --array=1-{jobs}{at_once}
 #SBATCH --requeue --open-mode=append --signal=B:USR1@120
 #SBATCH --chdir={root} --output={folder}/%A_%a.out
 {resources}
 
-# Runs the cases of this file, each line the command of one: `sbatch` as an array of jobs; `bash` here, one after the other, or those
-# whose lines it is given.
-cases={cases} asked=
+cases={cases}
+per_job={per_job} ranks={ranks} gpus={gpus}
 {modules}cd {root} || exit
 
-here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of jobs/states.py
-mark() {{ echo "# $(date -u +%FT%TZ) $*" >>"$log"; }}
-trap 'signalled=yes asked=yes; kill -USR1 $launcher' USR1  # 2 minutes before the time limit: the program saves its state and exits with 42
-
-for line in ${{SLURM_ARRAY_TASK_ID:-${{*:-$(seq {count})}}}}; do
-  eval "set -- $(sed -n "${{line}}p" "$cases")"
-  result=${{!#}}
-  log=${{result%.h5}}.log
-  [ -e "$result" ] && continue
-  {{ mark "start pid $BASHPID on $here${{SLURM_ARRAY_JOB_ID:+, job ${{SLURM_ARRAY_JOB_ID}}_$line}}: $*"; exec "$@"; }} >>"$log" 2>&1 &
-  launcher=$!
-  exec 9> >(trap "" USR1; read -r _ || kill $launcher)  # ends the ranks if this script is killed
-  until signalled=; wait $launcher; code=$?; [ -z "$signalled" ]; do :; done  # a signal ends `wait`, not what it waits for
-  (echo >&9)
-  [ "$code$asked" = 0yes ] && [ ! -e "$result" ] && code=42  # mpirun of MPICH 4.0 may forget the code once it has passed on a signal
-  mark "exit $code"
-  [ -z "$asked" ] || break
-done
-if [ "$code" = 42 ] && [ -n "$SLURM_ARRAY_JOB_ID" ]; then scontrol requeue "${{SLURM_ARRAY_JOB_ID}}_$line"; fi
-exit $code
 """
 
 
@@ -77,11 +59,21 @@ def read_cluster(path):
             raise grid.SweepError(f"{path}: '{name}' must be {KINDS[kind]}, not {value!r}")
     if not table.get("time"):
         raise grid.SweepError(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
-    return OPTIONS | table
+    cluster = OPTIONS | table
+    for name in ("nodes", "ranks-per-node", "threads-per-rank"):
+        if not cluster[name]:
+            raise grid.SweepError(f"{path}: '{name}' must be at least 1, not 0")
+    needed, present = cluster["gb-per-case"], cluster["gb-per-node"]
+    if (needed or present) and not 0 < needed <= present:
+        raise grid.SweepError(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({present})")
+    if needed and (option := re.search(r"--mem(?!-bind)\S*", " ".join(cluster["sbatch"]))):
+        raise grid.SweepError(f"{path}: 'gb-per-case' and {option[0]} both set a job's memory; remove one")
+    return cluster
 
 
-def resources(cluster, nodes, ranks_per_node):
-    """The #SBATCH lines of what a case gets."""
+def resources(cluster, nodes, ranks, per_job):
+    """The #SBATCH lines for `per_job` cases, each with `ranks` ranks on each of `nodes` nodes."""
+    ranks_per_node = ranks * per_job
     gpus = ranks_per_node * cluster["gpus-per-rank"]
     # Slurm counts hardware threads as CPUs, and would put two ranks on a core.
     whole_cores = not re.search(r"--hint|-per-core|--extra-node-info", " ".join(cluster["sbatch"]))
@@ -89,6 +81,7 @@ def resources(cluster, nodes, ranks_per_node):
              [f"--nodes={nodes} --ntasks-per-node={ranks_per_node} --time={cluster['time']}"],
              [f"--cpus-per-task={cluster['threads-per-rank']}"] if cluster["threads-per-rank"] > 1 else [],
              [f"--gres=gpu:{gpus}"] if gpus else [], ["--threads-per-core=1"] if whole_cores else [],
+             [f"--mem={cluster['gb-per-case'] * per_job}G"] if cluster["gb-per-case"] else [],
              *([line] for line in cluster["sbatch"])]
     return "\n".join(f"#SBATCH {' '.join(line)}" for line in lines if line)
 
@@ -101,10 +94,29 @@ def shape(case, cluster, ranks):
     return ranks, nodes, math.ceil(ranks / nodes)
 
 
-def command(case, cluster, ranks, folder):
-    """The command line of a case in its job, which looks first whether it can end well."""
-    launcher, binding, threads = shlex.split(case.launcher or cluster["launcher"]), cluster["binding"], cluster["threads-per-rank"]
-    if Path(launcher[0]).name == "srun":
+def capacity(case, cluster, nodes, ranks):
+    """The number of cases like this one, with `ranks` ranks on each of `nodes` nodes, that one job can run side by side."""
+    measures_time = grid.variant(case.config)
+    unknown_gpus = case.config.get("device") == "cuda" and not cluster["gpus-per-rank"]
+    if nodes > 1 or measures_time or unknown_gpus or fixed_amount(cluster):
+        return 1
+    by_memory = cluster["gb-per-node"] // (cluster["gb-per-case"] or 1)
+    return min(filter(None, [cluster["ranks-per-node"] // ranks, by_memory, cluster["cases-per-node"], cluster["at-once"]]))
+
+
+def fixed_amount(cluster):
+    """The option in the `sbatch` list that limits a job to one case, or None. With `cases-per-node`, such options are for all cases."""
+    found = FIXED_AMOUNT.search(" ".join(cluster["sbatch"]))
+    return found[0] if found and not cluster["cases-per-node"] else None
+
+
+def command(case, cluster, ranks, folder, shared):
+    """The command line of a case. In a `shared` job, the script's $confine selects cores and GPUs instead of the launcher."""
+    launcher, threads = shlex.split(case.launcher or cluster["launcher"]), cluster["threads-per-rank"]
+    binding, is_srun = "none" if shared else cluster["binding"], Path(launcher[0]).name == "srun"
+    if is_srun and shared:  # without --overlap, the first step would hold all the job's memory and GPUs
+        launcher += [f"--ntasks={ranks}", f"--ntasks-per-node={ranks}", "--overlap", "--cpu-bind=none"]
+    elif is_srun:
         launcher += [f"--ntasks={ranks}", "--cpu-bind=" + {"core": "cores", "socket": "sockets"}.get(binding, binding)]
         launcher += [f"--cpus-per-task={threads}"] if threads > 1 else []
     else:
@@ -119,7 +131,7 @@ def command(case, cluster, ranks, folder):
         launcher += ["--map-by", f"slot:PE={threads}"] if threads > 1 and binding == "core" else []
     *program, out, result = case.program(folder)
     own = ["--threads", str(threads)] if threads > 1 else []
-    return shlex.join([*launcher, *program, *own, "--preflight", out, result])
+    return shlex.join(launcher) + (" $confine " if shared else " ") + shlex.join([*program, *own, "--preflight", out, result])
 
 
 def write(folder, text, lines):
@@ -134,24 +146,29 @@ def write(folder, text, lines):
             return script
 
 
-def prepare(sweep, due, cluster, folder):
-    """Writes the job scripts of the cases that are `due`, whose jobs are alike within a script. Their paths."""
+def prepare(name, cases, cluster, folder, most_ranks):
+    """Writes a job script for each group of cases that need the same resources. Yields (script, cases in it, cases per job)."""
     alike = {}
-    for case in due:
-        ranks, *nodes = shape(case, cluster, sweep.ranks)
-        alike.setdefault(tuple(nodes), []).append(command(case, cluster, ranks, folder))
-    scripts = []
-    arrays = [(nodes, lines[start : start + LONGEST_ARRAY]) for nodes, lines in alike.items()
-              for start in range(0, len(lines), LONGEST_ARRAY)]
-    for nodes, part in arrays:
-        def text(cases):
-            return SCRIPT.format(login=" -l" if cluster["modules"] else "", name=sweep.name, count=len(part),
-                                 at_once=f"%{cluster['at-once']}" if cluster["at-once"] else "", resources=resources(cluster, *nodes),
-                                 root=shlex.quote(str(grid.WORK)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
-                                 cases=shlex.quote(relative(cases)),
-                                 modules=f"module load {shlex.join(cluster['modules'])}\n" if cluster["modules"] else "")
-        scripts.append(write(folder / "slurm", text, part))
-    return scripts
+    for case in cases:
+        ranks, *layout = shape(case, cluster, most_ranks)
+        alike.setdefault((*layout, capacity(case, cluster, *layout)), []).append((case, ranks))
+    for (nodes, on_node, most), group in alike.items():
+        for start in range(0, len(group), LONGEST_ARRAY * most):
+            part = group[start : start + LONGEST_ARRAY * most]
+            jobs = math.ceil(len(part) / most)
+            per_job = math.ceil(len(part) / jobs)  # all jobs of an array have one size: 5 + 4 cases reserve less than 8 + 1
+
+            def text(listed):
+                header = HEADER.format(login=" -l" if cluster["modules"] else "", name=name, jobs=jobs, per_job=per_job, ranks=on_node,
+                                       at_once=f"%{cluster['at-once'] // per_job}" if cluster["at-once"] else "",
+                                       resources=resources(cluster, nodes, on_node, per_job), gpus=on_node * cluster["gpus-per-rank"],
+                                       root=shlex.quote(str(grid.WORK)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
+                                       cases=shlex.quote(relative(listed)),
+                                       modules=f"module load {shlex.join(cluster['modules'])}\n" if cluster["modules"] else "")
+                return header + (ROOT / "jobs/slurm_job.sh").read_text()
+
+            lines = [command(case, cluster, ranks, folder, per_job > 1) for case, ranks in part]
+            yield write(folder / "slurm", text, lines), len(part), per_job
 
 
 def submit(script, after):
@@ -169,6 +186,35 @@ def submit(script, after):
     return done.stdout.split(";")[0].strip()
 
 
+def submit_cases(name, cases, cluster, folder, ranks=None, dry_run=False):
+    """Submits the grid.Cases that are not complete, running or queued in `folder`, and returns them. Raises grid.SweepError.
+
+    Each case runs the program in its `build` folder, on at most `ranks` ranks. `cluster` comes from read_cluster(). The jobs are
+    called `name`. `dry_run` prints the scripts instead.
+    """
+    folder = Path(folder).resolve()
+    now = states.Folder(folder)
+    due = [case for case in cases if now.state(now.find(case))[0] in states.DUE]
+    if not due:
+        return []
+    if absent := next((case for case in due if not case.train.exists()), None):
+        raise grid.SweepError(f"{relative(absent.train)} is not there: make build BUILD={relative(absent.build)}")
+    if not now.knows_jobs and not dry_run:
+        raise grid.SweepError("squeue does not answer, so cases might be submitted twice: is this a login node of the cluster?")
+    if names := sorted(name for name in os.environ if name.startswith("SBATCH_") and not NOT_INHERITED.match(name)):
+        print(f"slurm: the shell sets {', '.join(names)}, used only where the job script does not set the option", file=sys.stderr)
+    if option := fixed_amount(cluster):
+        print(f"slurm: {option} limits each job to one case; see jobs/clusters/README.md", file=sys.stderr)
+    job = max((job.partition("_")[0] for job, _ in now.queue.values()), key=int, default="")  # at-once covers earlier submissions too
+    for script, count, per_job in prepare(name, due, cluster, folder, ranks):
+        if dry_run:
+            print(f"# {relative(script)}\n{script.read_text()}")
+        else:
+            job = submit(script, job if cluster["at-once"] else "")
+            print(f"{name}: job {job}, {relative(script)}" + (f"\n  {count} cases, {per_job} side by side" if per_job > 1 else ""))
+    return due
+
+
 def main(arguments):
     parser = argparse.ArgumentParser(description="submit a sweep to Slurm")
     parser.add_argument("sweep", help="sweep file (TOML), see jobs/sweeps/")
@@ -182,29 +228,13 @@ def main(arguments):
         cluster = read_cluster(options.cluster)
         train = (Path(options.build) / "bin/train").resolve()
         sweep = grid.read(options.sweep, train, options.set)
-        folder = Path(options.results).resolve() / sweep.name
-        now = states.Folder(folder)
-        due = [case for case in sweep.cases if now.state(now.find(case))[0] in states.DUE]
-        for case in due:
+        for case in sweep.cases:
             # This node's program names the cases, and one built for `march` runs them. An installed suite has only one program.
             if cluster["march"] and case.train == train and grid.WORK == ROOT:
                 case.build = case.build.with_name(f"{case.build.name}-{cluster['march']}")
-            if not case.train.exists():
-                raise grid.SweepError(f"{relative(case.train)} is not there: make build BUILD={relative(case.build)}")
-        scripts = prepare(sweep, due, cluster, folder)
-        if not scripts:
+        if not submit_cases(sweep.name, sweep.cases, cluster, Path(options.results) / sweep.name, sweep.ranks, options.dry_run):
             print(f"{sweep.name}: nothing to submit, {len(sweep.cases)} cases are done, running or queued; make status "
                   f"SWEEP={options.sweep}")
-        elif names := sorted(name for name in os.environ if name.startswith("SBATCH_") and not NOT_INHERITED.match(name)):
-            print(f"slurm: the shell sets {', '.join(names)}, used only where the job script does not set the option", file=sys.stderr)
-        # At most N at once, whoever submitted them.
-        job = max((job.partition("_")[0] for job, _ in now.queue.values()), key=int, default="")
-        for script in scripts:
-            if options.dry_run:
-                print(f"# {relative(script)}\n{script.read_text()}")
-            else:
-                job = submit(script, job if cluster["at-once"] else "")
-                print(f"{sweep.name}: job {job}, {relative(script)}")
     except grid.SweepError as error:
         print(f"slurm: {error}", file=sys.stderr)
         return 1

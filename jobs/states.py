@@ -52,18 +52,28 @@ def slurm_queue(folder):
     for line in asked.stdout.splitlines():
         job, state, script = line.split("|", 2)
         script = Path(script)
-        if script.parent == Path(folder).resolve() / "slurm" and (cases := submitted(script)):
-            found[cases[int(job.rpartition("_")[2]) - 1]] = job, state
+        if script.parent == Path(folder).resolve() / "slurm":
+            failed = _text(script.with_name(f"{job}.failed")).split()  # these cases have left a job that goes on with others
+            cases = submitted(script).get(job.rpartition("_")[2], {})
+            found.update({stem: (job, state) for number, stem in cases.items() if str(number) not in failed})
     return found
+
+
+def _text(path):
+    try:
+        return path.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
 
 
 @functools.lru_cache(maxsize=None)
 def submitted(script):
-    """The stems of the cases of a job script, in the order of its tasks."""
-    try:
-        return [line.rstrip("'").rpartition("/")[2].removesuffix(".h5") for line in script.with_suffix(".txt").read_text().splitlines()]
-    except OSError:
-        return []
+    """The cases of a job script N.sh: {task of the array: {line number in N.txt: stem}}."""
+    stated = re.search(r"^per_job=(\d+)", _text(script), re.MULTILINE)
+    per_job, tasks = int(stated[1]) if stated else 1, {}
+    for index, line in enumerate(_text(script.with_suffix(".txt")).splitlines()):
+        tasks.setdefault(str(index // per_job + 1), {})[index + 1] = line.rstrip("'").rpartition("/")[2].removesuffix(".h5")
+    return tasks
 
 
 def pid_space():
@@ -163,10 +173,7 @@ class Folder:
         return "INTERRUPTED", self._last_words(mark["job"]) or f"log: {path}"
 
     def _log(self, path):
-        try:
-            return path.read_text(encoding="utf-8", errors="replace").splitlines() if path.name in self.names else []
-        except OSError:
-            return []
+        return _text(path).splitlines() if path.name in self.names else []
 
     def _started(self, stem):
         """When a case was last started, in seconds since 1970; None where no log says it."""
@@ -188,7 +195,4 @@ class Folder:
 
     def _last_words(self, job):
         """What Slurm has to say of a job that ended without a mark: its time was over, its memory too small."""
-        try:
-            return (self.folder / "slurm" / f"{job}.out").read_text(errors="replace").strip().splitlines()[-1]
-        except (OSError, IndexError):
-            return ""
+        return _text(self.folder / "slurm" / f"{job}.out").strip().rpartition("\n")[2]

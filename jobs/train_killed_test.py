@@ -39,18 +39,18 @@ class Ended(RunTest):
         ranks = {}
         while not set(range(RANKS)) <= set(ranks):
             self.assertIsNone(process.poll())
-            ranks = {rank_of(member): member for member in launch._session(process.pid)}
+            ranks = {rank_of(member): member for member in launch.session_members(process.pid)}
         time.sleep(random.random() / 5 if delay is None else delay)
         how(process.pid, ranks)
         try:
             output, _ = process.communicate(timeout=60)
         except subprocess.TimeoutExpired:
-            self.assertEqual(launch._session(process.pid), [process.pid], "the run goes on")
+            self.assertEqual(launch.session_members(process.pid), [process.pid], "the run goes on")
             process.kill()  # after 1 of 60 kills at the start Open MPI 4.1's mpirun waits for a lock of its own, when all ranks have ended
             output, _ = process.communicate()
         finally:
             deadline = time.monotonic() + 10
-            while (left := launch._session(process.pid)) and time.monotonic() < deadline:
+            while (left := launch.session_members(process.pid)) and time.monotonic() < deadline:
                 time.sleep(0.05)
             launch.end(process)
         self.assertEqual(left, [], output)

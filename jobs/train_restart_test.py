@@ -57,18 +57,18 @@ class Restart(RunTest):
         return output
 
     def ranks(self, process):
-        return [member for member in launch._session(process.pid) if Path(f"/proc/{member}/comm").read_text() == "train\n"]
+        return [member for member in launch.session_members(process.pid) if Path(f"/proc/{member}/comm").read_text() == "train\n"]
 
     def kill(self, process, victim):
         """SIGKILL to a rank, to the launcher or to all processes of the job; whoever was spared ends, too."""
-        for number in {"rank": self.ranks(process)[:1], "launcher": [process.pid], "job": launch._session(process.pid)}[victim]:
+        for number in {"rank": self.ranks(process)[:1], "launcher": [process.pid], "job": launch.session_members(process.pid)}[victim]:
             with contextlib.suppress(ProcessLookupError):  # those before it took it along
                 os.kill(number, signal.SIGKILL)
         process.communicate(timeout=SECONDS)
         deadline = time.monotonic() + 30
-        while launch._session(process.pid) and time.monotonic() < deadline:
+        while launch.session_members(process.pid) and time.monotonic() < deadline:
             time.sleep(0.01)
-        self.assertEqual(launch._session(process.pid), [])
+        self.assertEqual(launch.session_members(process.pid), [])
 
     def count_rows(self):
         """How many evaluations a stopped run has left; all can be read, and are right."""
