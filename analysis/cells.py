@@ -31,6 +31,10 @@ class Case:
     reason: str = ""
     outdated: bool = False  # the run is of a driver built from other sources
 
+    def __post_init__(self):
+        if "skew" in self.options:  # the seeds of a published split share a column
+            self.options = {**self.options, "skew": grid.stated_skew(self.options)}
+
     @property
     def name(self):
         """The case, and what tells this run from others of it."""
@@ -166,7 +170,8 @@ class Grid:
     def __init__(self, cases, metric="mean", clock=None):
         self.cases = list(cases)
         self.metric, self.metrics = metric, [name for name in METRICS if name in (metric, "mean", "worst", "average")]
-        self.clock = clock or ("virtual" if any(OWN_CLOCK.search(case.case or "") for case in self.cases) else "measured")
+        untimed = any(case.finished and np.isnan(case.run.seconds()).all() for case in self.cases)  # lines of the campaign
+        self.clock = clock or ("virtual" if untimed or any(OWN_CLOCK.search(case.case or "") for case in self.cases) else "measured")
         self.row_options = (*ROW_OPTIONS, *_further_row_options(self.cases))
         cells = {}
         for case in self.cases:

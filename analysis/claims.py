@@ -38,6 +38,8 @@ METRICS = {  # name, and [evaluations] of a run
     "worst": ("worst worker's accuracy in %", lambda run: run.accuracy_percent("worst")),
     "average": ("averaged model's accuracy in %", lambda run: run.accuracy_percent("average")),
     "top5": ("top-5 accuracy in %", lambda run: run.accuracy_percent("top5")),
+    "after_gossip": ("accuracy in % after the closing rounds of averaging",
+                     lambda run: 100 * run.recorded["accuracy_after_gossip"].mean(axis=1)),
     "payload": ("bytes a worker", lambda run: run.payload_per_worker()),
     "payload_up": ("bytes a worker up", lambda run: run.payload_up_and_down()[:, 0]),
     "virtual_seconds": ("virtual seconds", lambda run: run.seconds("virtual")),
@@ -45,7 +47,7 @@ METRICS = {  # name, and [evaluations] of a run
                          lambda run: (run.recorded["buffered_samples"] / run.recorded["stream_rate"]).mean(axis=1)),
     "steps": ("steps", lambda run: run.rows["step"]),
 }
-ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "top5": 5}  # a model that guesses names so many classes
+ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # a model that guesses names so many classes
 FEWEST_SEEDS = 5
 # 97.5 % quantiles of Student's t distribution, from 1 degree of freedom on.
 QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
@@ -88,9 +90,9 @@ def append_row(path, row):
         writer.writerow([row.case, row.build, row.verdict, f"{row.seconds:.1f}", numbers])
 
 
-def number_of(run, name, last=1):
+def number_of(run, name, last=1, epoch=None):
     """The number of a run that `name` stands for: METRIC at its end, as the mean of the `last` evaluations, or METRIC@TARGET, where
-    95:top5 is a target of the top-5 accuracy."""
+    95:top5 is a target of the top-5 accuracy. `epoch` takes the evaluation of that epoch instead of the end; NaN if there is none."""
     metric, _, target = name.partition("@")
     values = METRICS[metric][1](run) if metric in METRICS else run.recorded[metric].mean(axis=1)
     if target:
@@ -99,6 +101,10 @@ def number_of(run, name, last=1):
         distance = run.rows["loss_of_average"] - lowest
         reached = run.accuracy_percent(kind or "mean") >= float(goal) if math.isnan(lowest) else distance <= float(goal)
         return float(next(iter(values[reached]), math.inf)) if not run.diverged else math.inf
+    if epoch is not None:
+        distance = np.abs(run.rows["epoch"] - epoch)  # a row ends with a whole step
+        if distance.min() < 0.5 or not run.diverged:
+            return float(values[distance.argmin()]) if distance.min() < 0.5 else math.nan
     if run.diverged:
         return 100 * ACCURACIES.get(metric, math.nan) / run.class_histogram.shape[1]
     return run.at_the_end(values, last)
@@ -117,8 +123,8 @@ class Effect:
 
 
 def interval(values):
-    """(mean, lower, upper end) of the 95 % t interval of the mean of 2 to 20 values."""
-    mean, half = np.mean(values), QUANTILES[len(values) - 2] * np.std(values, ddof=1) / math.sqrt(len(values))
+    """(mean, lower, upper end) of the 95 % t interval of the mean of 2 or more values; slightly too wide beyond 20."""
+    mean, half = np.mean(values), QUANTILES[min(len(values), MOST_SEEDS) - 2] * np.std(values, ddof=1) / math.sqrt(len(values))
     return float(mean), float(mean - half), float(mean + half)
 
 

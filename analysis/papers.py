@@ -6,7 +6,6 @@ Time on a GPU is predicted, the least that the operations can take at its docume
 samples a second that one was measured at; `took` is what the sweep's runs in results/runs have taken here, by their logs.
 """
 
-import itertools
 import math
 import re
 import signal
@@ -20,7 +19,7 @@ COUNTS, TIMES = ((1e9, "G"), (1e6, "M"), (1e3, "k")), ((3600, "h"), (60, "min"),
 TOOK = re.compile(r"^# \S+ exit 0 after ([\d.]+) s$", re.MULTILINE)
 PAPERS = {"QuasiGlobal-ICML2021": "Quasi-Global Momentum, 2021", "RelaySum-NeurIPS2021": "RelaySum, 2021",
           "Quagmire-arXiv2019": "Non-IID Data Quagmire, 2020", "Quagmire-ICML2020": "Non-IID Data Quagmire, 2020",
-          "ScaDLES-BigData2022": "ScaDLES, 2022"}
+          "ScaDLES-BigData2022": "ScaDLES, 2022", "DPA-NeurIPS2026": "DPA, 2026", "FLBenchmark-2026": "FLBenchmark, 2026"}
 NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; nothing but its abstract could be read, which has no number",
          "not here: ScaDLES Tables I to III, which are rates (--stream has them), a formula and a set-up, and Figs. 7 and 9, buffers and "
          "bytes that follow from the rates; RelaySum's companion plot of Fig. 2, which the paper does not show",
@@ -33,11 +32,14 @@ NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; nothing but 
 
 def cases_of(path):
     """Every case of a sweep file that fills a table, at one learning rate each, as its options; without the driver."""
-    table = grid.load(path)
-    axes = [[[(name, item) for item in (value if isinstance(value, list) else [value])] for name, value in one.items() if name != "lr"]
-            for one in table["grid"]]
-    found = [{**table["defaults"], **dict(choice)} for one in axes for choice in itertools.product(*one)]
+    found = [{name: value for name, value in options.items() if name != "lr"} for options in grid.stated_cases(path)]
     return [one for place, one in enumerate(found) if one not in found[:place]]
+
+
+def _samples(case, option, train):
+    """Returns the training samples in a span that an option gives in epochs or as 118steps."""
+    count, steps, _ = str(case.get(option, 1)).partition("steps")
+    return float(count) * (int(case["workers"]) * int(case["batch"]) if steps else train)
 
 
 def work(cases, costs):
@@ -47,8 +49,8 @@ def work(cases, costs):
         if case["dataset"] not in costs["datasets"]:  # quadratics
             return math.nan, math.nan, math.nan
         train, test, side = costs["datasets"][case["dataset"]]
-        network, drawn, whole = f"{case['model']} {side}", float(case["epochs"]) * train, int(case["eval-full"])
-        others = max(0.0, float(case["epochs"]) / float(case.get("eval-every", 1)) + 1 - whole)
+        network, drawn, whole = f"{case['model']} {side}", _samples(case, "epochs", train), int(case["eval-full"])
+        others = max(0.0, drawn / _samples(case, "eval-every", train) + 1 - whole)
         models = min(int(case["workers"]), int(case.get("eval-workers", 64))) + 1  # with the average
         evaluated = models * (whole * test + others * int(case.get("eval-samples", 2000)))
         samples += drawn
@@ -81,7 +83,7 @@ def block(runs=sweep_cases.RUNS):
             cases = cases_of(published.SWEEPS / f"{sweep}.toml")
             samples, operations, seconds = work(cases, costs)
             on_gpu = math.nan if math.isnan(operations) or sweep != name else gpu_model.predict(gpu, 0, 0, operations, 0, False).seconds
-            rows.append([f"  {sweep}", len(table.cells), len(cases), amount(samples, COUNTS),
+            rows.append([f"  {sweep}", sum(bool(cell.published) for cell in table.cells), len(cases), amount(samples, COUNTS),
                          *(amount(time, TIMES) for time in (on_gpu, seconds, took(sweep, runs)))])
     rows = [row for paper, found in papers.items() for row in ([paper, *[""] * 6], *found)]
     return layout.Block("", ["", "cells", "cases", "samples", GPU, "a core", "took"], rows, 1, NOTES)

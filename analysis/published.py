@@ -19,7 +19,7 @@ TABLES = ROOT / "analysis" / "tables"
 SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME, NAME-small.toml its twin for a laptop
 FIELDS = ("paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
           "epochs,source").split(",")
-RATE = re.compile(r"\blr=([\d.e-]+)(?=;|$)")  # one for all seeds, as a number
+RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")  # one number for all seeds, or one for each with | between
 STEPS = "steps@"  # to the optimum of quadratics: each seed has the learning rate that is best for it, as published
 
 
@@ -42,14 +42,16 @@ class Cell:
 
     row_label: str
     column_label: str
-    published: dict  # the row of the CSV
+    published: dict  # the row of the CSV; empty for a cell that nobody has published
     metric: str  # METRIC or METRIC@TARGET of claims.number_of()
     margin: float  # in points of accuracy, else in % of the published value
     ours: dict  # {option: allowed values, the published one first}; none: no algorithm of the suite is it
     setup: dict  # {option: value} of what the paper used besides
     differs: dict  # {what: what the paper used} that no option of the suite is: its cells are never comparable
     own: dict  # the options of `ours` and `setup` that not all cells of the table share
-    rate: str  # the published learning rate, "" where it is not known or each seed has its own
+    rates: dict  # {seed: the published learning rate}, under None if all seeds share it; empty if it is not known
+    last: int  # evaluations that an accuracy is the mean of
+    epoch: float  # of the evaluation that counts; None for the end of the run
 
     @property
     def counts_points(self):
@@ -60,8 +62,7 @@ class Cell:
 class Table:
     name: str
     title: str
-    last: int  # evaluations that an accuracy is the mean of
-    seeds: int
+    seeds: list
     cells: list
     setup: dict  # {option: value} that all cells share, with what is assumed
     assumed: dict  # of that what is not published, and own runs had to choose
@@ -99,41 +100,56 @@ def _read_table(name, path):
     content = grid.read_toml(path)
     if "like" in content:
         content = {**grid.read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
-    entries = read_csv(PUBLISHED / content["csv"])
+    entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
+    seeds = content["seeds"] if isinstance(content["seeds"], list) else list(range(1, content["seeds"] + 1))
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     twin = SWEEPS / f"{name}-small.toml"
     replaced = set(grid.read_toml(twin)["defaults"]) if twin.is_file() else set()
-    table = Table(name, content["title"], content.get("last", 1), content["seeds"], [], {**setup, **assumed, **closest(shared)}, assumed,
+    table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
                   against, replaced, content.get("notes", []), content.get("axis", "skew"))
     for row in content["row"]:
         for column in content["column"]:
             if column["label"] not in row.get("columns", [column["label"]]):
                 continue
-            wanted = {**content.get("published", {}), **column["published"], **row["published"]}
+            wanted = {**content.get("published", {}), **column["published"], **row.get("published", {})}
             found = [entry for entry in entries if all(value in entry[key] if key == "hyperparams" else value == entry[key]
-                                                       for key, value in wanted.items())]
+                                                       for key, value in wanted.items())] if "published" in row else [{}]
             if len(found) != 1:
                 raise BadTable(f"{path.name}: {len(found)} published rows instead of one for '{row['label']}', {column['label']}")
-            metric, margin = ({**content, **column, **row}[key] for key in ("metric", "margin"))
-            ours, besides = {**_texts(column.get("ours", {})), **_texts(row["ours"])}, _texts(row.get("setup", {}))
-            stated, rate = RATE.search(found[0]["hyperparams"]), besides.pop("lr", "")
-            rate = "" if metric.startswith(STEPS) else stated[1] if stated else rate
+            keys = {"last": 1, "epoch": None, **content, **column, **row}
+            ours, besides = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
+            rates = _rates(found[0], besides.pop("lr", ""), seeds, keys)
             allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
-            table.cells.append(Cell(row["label"], column["label"], found[0], metric, margin, allowed if row["ours"] else {},
-                                    {**setup, **besides}, content.get("differs", {}), {**besides, **closest(ours)}, rate))
+            table.cells.append(Cell(row["label"], column["label"], found[0], keys["metric"], keys["margin"], allowed if row["ours"] else {},
+                                    {**setup, **besides}, content.get("differs", {}), {**besides, **closest(ours)}, rates, keys["last"],
+                                    keys["epoch"]))
     return table
+
+
+def _rates(entry, otherwise, seeds, keys):
+    """Returns Cell.rates from a row of the CSV. Rates of quadratics count only if the table says how they convert to ours."""
+    stated = RATE.search(entry.get("hyperparams", ""))
+    rates = (stated[1] or stated[2] if stated else otherwise).split("|")
+    if not rates[0] or keys["metric"].startswith(STEPS) and "rate_factor" not in keys:
+        return {}
+    if "rate_factor" in keys:
+        rates = [str(keys["rate_factor"] * float(rate)) for rate in rates]
+    return dict(zip(seeds if len(rates) > 1 else [None], rates))
 
 
 def as_sweep(name, above, tunes):
     """([defaults], [[grid]]) of a sweep whose cases fill a table, each cell at its published learning rate and, if the sweep `tunes`, at
-    one of its own. `above`: the sweep's own [defaults], which go above whatever the table says."""
+    one of its own; on quadratics at that alone. `above`: the sweep's own [defaults], which go above whatever the table says."""
     table, grids = load_table(name), []
     for cell in table.cells:
         for beside in [{}, *([table.against] if table.against else [])] if cell.ours else []:
-            options = {"seed": list(range(1, table.seeds + 1)), **cell.own, **beside}
+            options = {"seed": table.seeds, **cell.own, **beside}
             options = {key: value for key, value in options.items() if key not in above}
-            grids += [{**options, "lr": cell.rate}] if cell.rate and "lr" not in above else []
+            if "lr" not in above and not (tunes and cell.metric.startswith(STEPS)):
+                grids += [{**options, "lr": rate} | ({} if seed is None else {"seed": seed}) for seed, rate in cell.rates.items()
+                          if seed in (None, above.get("seed", seed))]
             grids += [options] if tunes or "lr" in above else []
     if not grids:
         raise BadTable(f"{name} has no published learning rates: its sweep needs 'lr' in [defaults] or a [tune] table")
-    return {**table.setup, "eval-full": table.last, **above}, [one for place, one in enumerate(grids) if one not in grids[:place]]
+    defaults = {"eval-full": max(cell.last for cell in table.cells), **table.setup, **above}
+    return defaults, [one for place, one in enumerate(grids) if one not in grids[:place]]

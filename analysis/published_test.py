@@ -17,7 +17,7 @@ class PublishedFilesTest(unittest.TestCase):
         stated = {name: int(count) for name, count in re.findall(r"^\| (\w+\.csv) \| (\d+) \|", readme, re.MULTILINE)}
         counted = {path.name: len(published.read_csv(path)) for path in published.PUBLISHED.glob("*.csv")}
         self.assertEqual(counted, stated)
-        self.assertEqual(sum(counted.values()), 1640)
+        self.assertEqual(sum(counted.values()), 1899)
 
     def test_values_that_are_no_numbers_survive(self):
         rows = {path.name: published.read_csv(path) for path in published.PUBLISHED.glob("*.csv")}
@@ -40,7 +40,7 @@ class PublishedFilesTest(unittest.TestCase):
             loaded = published.load_table(name)
             self.assertTrue(loaded.cells)
             self.assertLessEqual({cell.metric.partition("@")[0] for cell in loaded.cells}, {*claims.METRICS, "buffered_samples"})
-            used = [id(cell.published) for cell in loaded.cells]
+            used = [id(cell.published) for cell in loaded.cells if cell.published]
             self.assertEqual(len(used), len(set(used)), name)
 
     def test_whole_tables_are_there(self):
@@ -87,6 +87,15 @@ class SweepTest(unittest.TestCase):
             for cell in published.load_table(path.stem[:-len("-small")]).cells:
                 if "algorithm" in cell.ours:
                     self.assertTrue(written & set(cell.ours["algorithm"]), f"{path.stem} has no case for {cell.ours['algorithm']}")
+
+    def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
+        for name, count in (("dpa-fashion-mnist", 70), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
+                            ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1100)):
+            stated = [{**options, "skew": "iid"} for options in grid.stated_cases(published.SWEEPS / f"{name}.toml")]  # no split files
+            self.assertEqual(len(stated), count, name)
+            for options, answer in zip(stated, grid.show_configs(sweep_cases.TRAIN.resolve(), list(map(grid.arguments, stated)))):
+                self.assertNotIsInstance(answer, grid.SweepError)
+                self.assertEqual([key for key, value in options.items() if not cells.same(answer[2][key], str(value))], [], name)
 
     def test_tuned_rates_are_further_cases_where_published_ones_are_known(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")

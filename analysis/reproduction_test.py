@@ -9,7 +9,7 @@ from analysis.example_results import write_example
 
 # As the paper behind quagmire-norms has it.
 SETUP = {"dataset": "cifar10", "lr": "0.01", "epochs": "128", "batch": "20", "lr-schedule": "decay:64:0.1,decay:96:0.1",
-         "weight-decay": "5e-4", "momentum-kind": "heavy_ball", "running-stats": "mixed"}
+         "weight-decay": "5e-4", "momentum-kind": "heavy_ball", "running-stats": "mixed", "pixels": "0..255-mean"}
 
 
 class VerdictTest(unittest.TestCase):

@@ -7,7 +7,7 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from analysis import cells
+from analysis import campaign_lines, cells
 from analysis.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run
 from jobs import grid, states
 
@@ -27,18 +27,26 @@ class Sweep:
     next: str = ""  # a command to suggest after the report
 
 
-def load_sweep(path, runs=RUNS, train=TRAIN):
-    """The cases of a sweep file with every result of its folder; raises grid.SweepError.
+def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
+    """The cases of a sweep file with every result of its folder and of the campaign's file `lines`; raises grid.SweepError.
 
     The driver names the cases. Where it is not built, as where results were copied to, the folder alone says what there is.
     """
     content = grid.load(path)
     folder = Path(runs) / content["name"]
-    if Path(train).exists():
+    found = campaign_lines.cases(lines, train)
+    try:
         sweep = collect(folder.name, folder, grid.read(path, train).cases, train, only_expected=bool(content.get("brief")))
-    else:
-        sweep = load_folder(folder)
-        sweep.notes.append(f"{train} is not built: cases without a result are not shown, and nobody knows whether results are of this tree")
+        names = [case.name for case in sweep.cases if case.name in found]
+    except grid.SweepError as error:  # lines need no driver, no data set for their splits, and not the rates of other cases
+        stated = grid.stated_cases(path)
+        names = [name for name, case in found.items()
+                 if any(all(cells.same(case.options.get(key), str(value)) for key, value in options.items()) for options in stated)]
+        if Path(train).exists() and not names:
+            raise
+        sweep, reason = load_folder(folder), error if Path(train).exists() else f"{train} is not built"
+        sweep.notes.append(f"{reason}: cases without a result are not shown, and nobody knows whether results are of this tree")
+    sweep.cases = campaign_lines.merge(sweep.cases, {name: found[name] for name in names})
     sweep.targets, sweep.table = content.get("target", {}), content.get("table", "")
     sweep.brief, sweep.next = content.get("brief", ""), content.get("next", "")
     return sweep

@@ -11,7 +11,7 @@ import sys
 import textwrap
 from pathlib import Path
 
-from analysis import cells, layout, published, reproduction, speed_up, sweep_cases
+from analysis import campaign_lines, cells, layout, published, reproduction, speed_up, sweep_cases
 from jobs import grid
 
 OUTDATED = "‡"
@@ -28,7 +28,7 @@ def main(arguments=None):
     render = layout.as_markdown if options.markdown else layout.as_text
     try:
         if options.table:
-            blocks = [published_block(options.table, train=sweep_cases.TRAIN)]
+            blocks = [published_block(options.table, train=sweep_cases.TRAIN, lines=campaign_lines.PATH)]
             lines = []
         else:
             sweep = load(options)
@@ -63,14 +63,18 @@ def load(options, folder="."):
     return sweep_cases.load_sweep(options.sweep) if options.sweep else sweep_cases.load_runs(options.runs, folder, sweep_cases.TRAIN)
 
 
-def published_block(name, runs=sweep_cases.RUNS, train=None):
-    """The published table with own values from every folder of own runs."""
+def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
+    """The published table with own values from every folder of own runs, and from the campaign's file `lines`."""
     table = published.load_table(name)
     cases, skipped = [], []
     for folder in sorted(path for path in Path(runs).glob("*") if path.is_dir()):
         sweep = sweep_cases.load_folder(folder, train)
         cases += sweep.cases
         skipped += sweep.notes
+    if lines:  # those of another data set or model belong to other tables
+        task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
+        cases = campaign_lines.merge(cases, {name: case for name, case in campaign_lines.cases(lines).items()
+                                             if task.items() <= case.options.items()})
     block = reproduction.Comparison(table, cases).block()
     block.notes += skipped
     return block
@@ -215,7 +219,7 @@ def notes_of(sweep, grid, last):
     for case in sweep.cases:
         if case.state not in ("PASSED", "RUNNING", "OUTDATED"):
             notes.append(f"{case.state}: {case.name or short_name(case)}" + (f" ({case.reason})" if case.reason else ""))
-    return notes + sweep.notes
+    return notes + campaign_lines.notes(sweep.cases) + sweep.notes
 
 
 def cost_notes(grid):

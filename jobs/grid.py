@@ -10,7 +10,7 @@
     epochs = 3
     [[grid]]                         # a list is an axis: all combinations
     algorithm = "d_psgd"
-    skew = ["iid", "label:100"]
+    skew = ["iid", "split:dpa-0.1"]  # split:NAME is a file of partitions/published_splits.py for each seed, made in results/splits
     ranks = [1, 2, 4]                # with `nodes` and `mpi` what a case is started with: no part of its string, since the bits are the
     mpi = ["shared", "tcp"]          # same, but results are named and grouped by what is stated here
     [mpi.tcp]                        # of each name the environment variables that every rank gets
@@ -79,6 +79,28 @@ def variant(config):
 def full_name(case_string, config):
     """Of a run: no other run of a sweep has it."""
     return f"{case_string} {variant(config)}".rstrip()
+
+
+def stated_skew(config):
+    """Returns a case's skew as a sweep file states it: split:NAME in place of the split file of the case's own seed."""
+    return re.sub(rf"^file:(.+)-seed{config.get('seed')}\.h5@\w+$", r"split:\1", config["skew"])
+
+
+def _split_file(options, build):
+    """Returns the driver's --skew for options with `skew = "split:NAME"`, and writes the file if it is missing."""
+    from partitions import published_splits  # other sweeps need neither NumPy nor h5py
+
+    name, dataset = options["skew"].removeprefix("split:"), published_splits.DATASET
+    if options.get("dataset") != dataset or not {"seed", "workers"} <= set(options):
+        raise SweepError(f"the skew split:{name} needs a sweep file that states 'seed', 'workers' and the dataset {dataset}")
+    try:
+        workers, seed = int(options["workers"]), int(options["seed"])
+        path = WORK / f"results/splits/n{workers}/{name}-seed{seed}.h5"
+        if not path.exists():
+            published_splits.write(path, name, published_splits.read_labels(options.get("data"), build), workers, seed)
+    except (ValueError, OSError) as error:
+        raise SweepError(f"split:{name} cannot be made: {error}") from None
+    return f"file:{path}"
 
 
 @dataclass
@@ -238,6 +260,24 @@ def load(path):
     return table
 
 
+def combinations(grid):
+    """Returns every combination of the lists in one [[grid]], each as a table of options."""
+    axes = [value if isinstance(value, list) else [value] for value in grid.values()]
+    return [dict(zip(grid, values)) for values in itertools.product(*axes)]
+
+
+def _owner(choice, tune):
+    return " ".join(f"{name}={choice[name]}" for name in sorted(choice) if name not in LAUNCH and (name != "seed" or "seed" not in tune))
+
+
+def stated_cases(path):
+    """Returns the options that a sweep file states for each case, with the rates tuned so far. It needs no driver and no data."""
+    table, rates = load(path), Path(path).with_suffix(".rates.toml")
+    tuned = {owner: {"lr": rate} for owner, rate in read_toml(rates).items()} if "tune" in table and rates.exists() else {}
+    return [{**table.get("defaults", {}), **choice, **tuned.get(_owner(choice, table.get("tune", {})), {})}
+            for grid in table["grid"] for choice in combinations(grid)]
+
+
 def _label(cases):
     """Gives each case the parts of its name that not all cases share; the whole name to a single case."""
     parts = [re.split("[/ ,]", case.name) for case in cases]
@@ -274,8 +314,7 @@ class SweepFile:
         self.choices = []
         for number, grid in enumerate(self.table["grid"], 1):
             _check_options(grid, f"{path} [[grid]] number {number}", known | set(LAUNCH), lists=True)
-            axes = [[(name, item) for item in (value if isinstance(value, list) else [value])] for name, value in grid.items()]
-            self.choices += [dict(choice) for choice in itertools.product(*axes)]
+            self.choices += combinations(grid)
         if "tune" in self.table:
             self._check_tune()
 
@@ -301,8 +340,7 @@ class SweepFile:
         is started with, and for its seed, if rates are chosen with another one."""
         if "tune" not in self.table or "lr" in choice or "lr" in self.above:
             return None
-        return " ".join(f"{name}={choice[name]}"
-                        for name in sorted(choice) if name not in LAUNCH and (name != "seed" or "seed" not in self.tune))
+        return _owner(choice, self.tune)
 
     def owners(self):
         """{what a tuned rate belongs to: a choice with it}, in the order of the cases."""
@@ -318,6 +356,9 @@ class SweepFile:
         merged = [{name: value for table in (self.defaults, *tables, self.above) for name, value in table.items()} for tables in choices]
         launches = [{name: options.pop(name) for name in LAUNCH if name in options} for options in merged]
         found, home = [], ROOT / Path(self.train).parent.parent
+        for options in merged:
+            if str(options.get("skew")).startswith("split:"):
+                options["skew"] = _split_file(options, home)
         for options, stated, answer in zip(merged, launches, show_configs(self.train, [arguments(options) for options in merged])):
             if isinstance(answer, SweepError):
                 raise SweepError(f"{answer} (in {' '.join(arguments(options))})")

@@ -74,7 +74,8 @@ class Tuner:
         tuned = self.file.tuned()
         if not tuned:
             return len(self.file.rates) // 2
-        rate = tuned[max(reversed(tuned), key=lambda other: len(set(other.split()) & set(owner.split())))]
+        words = {word for word in owner.split() if not word.startswith("seed=")}  # another seed of the same cell is the best guess
+        rate = tuned[max(reversed(tuned), key=lambda other: len(words.intersection(other.split())))]
         return min(range(-FARTHEST, len(self.file.rates) + FARTHEST),
                    key=lambda place: abs(math.log(rate_at(self.file.rates, place) / rate)))
 

@@ -1,0 +1,209 @@
+"""Finished runs as lines of results/campaign/runs.csv, and the way back from a line to a Run. columns.md there explains the columns.
+
+A line is a dict of texts. A case may have several lines, from a repeat or another revision. The first one counts in tables.
+"""
+
+import csv
+import fcntl
+import functools
+import hashlib
+import itertools
+import os
+import shlex
+from pathlib import Path
+
+import numpy as np
+
+from analysis import cells, results_file
+from jobs import grid
+
+PATH = grid.ROOT / "results/campaign/runs.csv"
+RENAMED = PATH.with_name("renamed.toml")
+ENVIRONMENT = {"revision": "git_revision", **{key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")}}
+CURVES = {  # column: (significant digits, its value at each evaluation of a run)
+    **{key: (17, lambda run, key=key: run.rows[key]) for key in ("step", "samples", "evaluated_samples", "full")},
+    "epoch": (7, lambda run: run.rows["epoch"]),
+    "payload_bytes": (15, lambda run: run.payload_per_worker()),
+    "accuracy_mean": (8, lambda run: run.rows["accuracy"].mean(axis=1)),
+    "accuracy_worst": (8, lambda run: run.rows["accuracy"].min(axis=1)),
+    "accuracy_best": (8, lambda run: run.rows["accuracy"].max(axis=1)),
+    "accuracy_of_average": (8, lambda run: run.rows["accuracy_of_average"]),
+    "loss_of_average": (17, lambda run: run.rows["loss_of_average"]),
+    "consensus_distance": (4, lambda run: run.rows["consensus_distance"]),
+}
+COLUMNS = ["case", *ENVIRONMENT, "started", "core_seconds", "verdict", "warning", "digest", *CURVES, "recorded", "lowest_loss",
+           "evaluated_workers", "class_histogram", "options"]
+
+
+def line_of(run, core_seconds=None):
+    """Returns the line of a complete Run. `core_seconds` defaults to its wall time, times its ranks and threads."""
+    if core_seconds is None:
+        core_seconds = run.rows["seconds_total"][-1] * int(run.environment["ranks"]) * int(run.environment.get("threads", 1))
+    steps = run.rows["step"]
+    kept = np.isin(steps, [0, run.steps_to_optimum(cells.SUBOPTIMALITY), steps[-1]] if "lowest_loss" in run.model else steps)
+    recorded = {key: values.mean(axis=1) for key, values in run.recorded.items()} | {results_file.CLOCK: run.seconds("virtual")}
+    return {
+        "case": run.case, **{column: run.environment.get(key, "unknown") for column, key in ENVIRONMENT.items()},
+        "started": run.started, "core_seconds": f"{core_seconds:.1f}", "verdict": run.verdict,
+        "warning": run.environment.get("warning", ""), "digest": _digest(run),
+        **{column: _text(values(run)[kept], digits) for column, (digits, values) in CURVES.items()},
+        "recorded": ";".join(f"{key}={_text(values[kept])}" for key, values in recorded.items()),
+        "lowest_loss": run.model.get("lowest_loss", ""), "evaluated_workers": str(len(run.evaluated_workers)),
+        "class_histogram": "" if run.class_histogram is None else ";".join(map(_text, run.class_histogram)),
+        "options": shlex.join(f"{key}={value}" for key, value in sorted(run.config.items()) if key not in cells.NOT_PART_OF_A_CASE),
+    }
+
+
+def _text(values, digits=8):
+    return " ".join(f"{value:.{digits}g}" for value in values)
+
+
+def _digest(run):
+    """Hashes every bit of every row, except for measured times and wire bytes, which depend on the machine and the ranks."""
+    rows = {key: values for key, values in run.rows.items() if not key.startswith(("seconds_", "wire_"))} | run.recorded
+    digest = hashlib.sha256()
+    for key in sorted(rows):
+        digest.update(np.where(np.isnan(rows[key]), np.nan, rows[key]).astype("<f8").tobytes())  # one bit pattern for all NaNs
+    return digest.hexdigest()[:16]
+
+
+def same_digits(one, other):
+    """Returns whether the runs of two lines computed the same numbers, those that a line leaves out included."""
+    return all(one[column] == other[column] for column in ("verdict", "digest", *CURVES, "recorded"))
+
+
+def read(path=PATH):
+    """Returns all lines in the order of the file; none if there is no file. Raises grid.SweepError for a damaged line."""
+    if not Path(path).exists():
+        return []
+    with open(path, newline="", encoding="utf-8-sig", errors="replace") as file:
+        reader, lines = csv.reader(file, strict=True), []
+        try:
+            if next(reader, COLUMNS) != COLUMNS:
+                raise ValueError("it is not the header of a campaign's runs")
+            for fields in filter(None, reader):
+                if len(fields) != len(COLUMNS):
+                    raise ValueError(f"it has {len(fields)} of {len(COLUMNS)} columns")
+                lines.append(dict(zip(COLUMNS, fields)))
+                run_of(lines[-1])
+        except (ValueError, csv.Error) as error:
+            raise grid.SweepError(f"line {reader.line_num} of {grid.relative(path)} is damaged: {error}") from None
+    return lines
+
+
+def append(path, line):
+    """Adds a line. Writers take turns, and a reader or a crash sees the file either with the whole line or without it."""
+    path = Path(path)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with open(path.with_suffix(".lock"), "a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        before = path.read_text(encoding="utf-8").rstrip("\n") if path.exists() else ""
+        with open(path.with_suffix(".partial"), "w", newline="", encoding="utf-8") as file:
+            file.write((before or ",".join(COLUMNS)) + "\n")
+            csv.DictWriter(file, COLUMNS, lineterminator="\n").writerow(line)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(file.name, path)
+
+
+@functools.lru_cache(maxsize=None)
+def _renames():
+    return list(grid.read_toml(RENAMED).items()) if RENAMED.exists() else []
+
+
+def _rename(options, pair):
+    (old, _, old_value), (name, _, value) = (text.partition("=") for text in pair)
+    if old not in options or (old_value and not f"{options[old]}:".startswith(f"{old_value}:")):
+        return options
+    value = value + str(options[old]).removeprefix(old_value) if old_value else options[old]
+    return {key: options[key] for key in options if key != old} | ({name: value} if name else {})
+
+
+def renamed(options):
+    """Returns the options of an earlier revision with their present names."""
+    return functools.reduce(_rename, _renames(), options)
+
+
+def as_options(config):
+    """Returns the full configuration of a run as options for grid.arguments()."""
+    return {name: {"true": True, "false": False, "": False}.get(value, value) for name, value in config.items()}
+
+
+def present_names(train, configs):
+    """Returns the case string that the driver `train` gives to each full configuration, or the SweepError that rejects it."""
+    answers = grid.show_configs(train, [grid.arguments(as_options(config)) for config in configs])
+    return [answer if isinstance(answer, grid.SweepError) else answer[0] for answer in answers]
+
+
+def spellings(options):
+    """Returns present options as they are, and as they were written before each renaming."""
+    return itertools.accumulate((pair[::-1] for pair in reversed(_renames())), _rename, initial=options)
+
+
+class LineRun(results_file.Run):
+    """A Run that knows the mean, the worst and the best of its workers instead of each. All that a line leaves out is NaN."""
+
+    extremes = None  # [E, 2]: the accuracies of the worst and the best worker
+
+    def accuracy_of_workers(self, metric="mean"):
+        return super().accuracy_of_workers(metric) if metric == "top5" else 100 * self.extremes
+
+    def accuracy_percent(self, metric="mean"):
+        return 100 * self.rows["accuracy"][:, 0] if metric == "mean" else super().accuracy_percent(metric)
+
+
+def run_of(line, path=PATH):
+    """Returns the LineRun of a line. Raises ValueError if the line is damaged."""
+    def numbers(text):
+        values = np.array(text.split(), dtype=float)
+        if not 0 < len(values) == count:
+            raise ValueError(f"a column has {len(values)} numbers for {count} evaluations")
+        return values
+
+    count = len(line["step"].split())
+    curves = {column: numbers(line[column]) for column in CURVES}
+    curves["accuracy"] = curves["accuracy_mean"]
+    rows = {key: curves.get(key, np.full(count, np.nan)).reshape((count, 1) if whose else count)
+            for key, (_, whose) in results_file.COLUMNS.items()}
+    recorded = {key: numbers(text)[:, None] for key, text in (part.split("=") for part in line["recorded"].split(";"))}
+    words = shlex.split(line["options"]) if "'" in line["options"] else line["options"].split()  # shlex is slow
+    config = renamed(dict(word.split("=", 1) for word in words))
+    if not config.get("workers", "").isdigit():
+        raise ValueError("its options lack the number of workers")
+    run = LineRun(
+        path=Path(path), state="complete", case=line["case"], verdict=line["verdict"], reason="", started=line["started"], ended="",
+        host="", pid=0, pid_space="", config=config, topology={}, rows=rows, recorded=recorded,
+        environment={key: line[column] for column, key in {**ENVIRONMENT, "warning": "warning"}.items() if line[column]},
+        model={"lowest_loss": str(float(line["lowest_loss"]))} if line["lowest_loss"] else {},
+        sentences={key: key.replace("_", " ") for key in recorded}, evaluated_workers=np.arange(int(line["evaluated_workers"])))
+    run.extremes = np.stack([curves["accuracy_worst"], curves["accuracy_best"]], axis=1)
+    if line["class_histogram"]:
+        run.class_histogram = np.array([counts.split() for counts in line["class_histogram"].split(";")], dtype=int)
+    return run
+
+
+def cases(path=PATH, train=None):
+    """Returns {name: cells.Case} with the first line of each case. A line states its revision, so it is never OUTDATED.
+
+    If the driver `train` is built, the cases get its names, which may have changed since their lines were written.
+    """
+    found, runs = {}, [run_of(line, path) for line in read(path)]
+    names = present_names(train, [run.config for run in runs]) if runs and train and Path(train).exists() else []
+    for run, name in itertools.zip_longest(runs, names):
+        run.case = name if isinstance(name, str) else run.case
+        found.setdefault(run.name, cells.Case(dict(run.config), run.case, run.verdict, run))
+    return found
+
+
+def merge(own, lines):
+    """Returns the cells.Cases `own` with `lines`, a part of cases(). A line replaces a case that is unfinished or OUTDATED."""
+    names = {case.name for case in own}
+    return [*(line for name, line in lines.items() if name not in names),
+            *(case if case.finished and not case.outdated else lines.get(case.name, case) for case in own)]
+
+
+def notes(shown):
+    """Returns a note on the origin of those cells.Cases that are lines, or no note."""
+    runs = {case.name: case.run for case in shown if isinstance(case.run, LineRun)}.values()
+    revisions = ", ".join(sorted({run.environment.get("git_revision", "unknown")[:7] for run in runs}))
+    return [f"runs from results/campaign/runs.csv: {len(runs)}, of revision {revisions}"] if runs else []

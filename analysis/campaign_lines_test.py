@@ -1,0 +1,104 @@
+"""A run survives as a line, and lines alone fill tables and reports."""
+
+import concurrent.futures
+import unittest
+
+import numpy as np
+
+from analysis import campaign_lines, cells, claims, figures, layout, published, report_html, sweep_cases, table
+from analysis.example_results import ExampleRuns
+from analysis.results_file import read_run
+from jobs import grid
+
+ACCURACY = [[0.1, 0.1, 0.1], [0.2, 0.3, 0.7]]
+
+
+class LinesTest(ExampleRuns):
+    def setUp(self):
+        super().setUp()
+        self.path = self.runs / "runs.csv"
+
+    def run_of(self, accuracy=ACCURACY, options=None, **more):
+        """Returns a Run that leaves no file."""
+        path = self.write(accuracy, {key: str(value) for key, value in (options or {}).items()}, **more)
+        run = read_run(path)
+        path.unlink()
+        return run
+
+    def add(self, run):
+        campaign_lines.append(self.path, campaign_lines.line_of(run))
+
+    def rows(self, name):
+        block = table.published_block(name, self.runs, lines=self.path)
+        self.assertLessEqual(max(map(len, layout.as_text(block).splitlines())), 80)
+        return {(row[0], row[1]): row[3:] for row in block.rows}
+
+    def test_the_first_line_of_a_case_gives_the_numbers_of_its_run(self):
+        options = {"dataset": "file:Ann's birds.h5@12345678"}
+        run = self.run_of(options=options, average=[0.1, 0.9])
+        self.add(run)
+        self.add(self.run_of([[0.1], [0.5]], options))
+        case, = campaign_lines.cases(self.path).values()
+        self.assertEqual(case.options["dataset"], options["dataset"])
+        for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
+            self.assertAlmostEqual(claims.number_of(case.run, metric), claims.number_of(run, metric), msg=metric)
+
+    def test_a_repeat_may_differ_in_time_but_not_in_one_bit(self):
+        line, run = campaign_lines.line_of(self.run_of()), self.run_of(seconds_per_row=77)
+        self.assertTrue(campaign_lines.same_digits(line, campaign_lines.line_of(run)))
+        run.rows["loss"][1, 1] = np.nextafter(run.rows["loss"][1, 1], 1)
+        self.assertFalse(campaign_lines.same_digits(line, campaign_lines.line_of(run)))
+
+    def test_writers_lose_no_line_and_a_damaged_one_is_named(self):
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            list(pool.map(self.add, [self.run_of()] * 12))
+        self.assertEqual(len(campaign_lines.read(self.path)), 12)
+        self.path.write_text(self.path.read_text() + "<<<<<<< HEAD\n")
+        with self.assertRaisesRegex(grid.SweepError, "line 14 of .* is damaged"):
+            campaign_lines.read(self.path)
+
+    def test_a_line_replaces_an_outdated_result_but_not_a_current_one(self):
+        self.add(self.run_of(build="older"))
+        for more, accuracy in (({"build": "older"}, 40), ({}, 90)):
+            self.write([[0.1], [0.9]], **more)
+            case, = campaign_lines.merge(self.sweep({}).cases, campaign_lines.cases(self.path))
+            self.assertEqual((case.state, case.numbers("mean")), ("PASSED", accuracy))
+
+    def test_seeds_on_their_own_splits_fill_a_table_and_a_report(self):
+        sweep = published.SWEEPS / "dpa-fashion-mnist.toml"
+        for options in grid.stated_cases(sweep):
+            if options["algorithm"] in ("d_psgd", "d2") and options["skew"] == "split:dpa-0.01" and options["seed"] < 3:
+                seed = options["seed"]
+                after = {"accuracy_after_gossip": ("", [[np.nan] * 16] * 6 + [[0.84 + seed / 1000] * 16])}
+                run = self.run_of([[0.1], [0.1], [0.5], [0.5], [0.5], [0.5], [1]],
+                                  {**options, "skew": f"file:dpa-0.01-seed{seed}.h5@{seed:08}"}, recorded=after)
+                run.rows["full"][-5:] = 1
+                self.add(run)
+        rows = self.rows("dpa-fashion-mnist")
+        self.assertEqual(rows["DSGD", "0.01"], ["60.0 [60.0, 60.0] n=3", "OFF"])
+        self.assertEqual(rows["DSGD, averaged", "0.01"], ["84.1 [83.9, 84.3] n=3", "AGREES"])
+        self.assertEqual([rows[label, "0.01"][1] for label in ("D2, lazy weights", "tracking")], ["unpublished", "NOT RUN"])
+        view = cells.Grid(sweep_cases.load_sweep(sweep, self.runs, self.runs / "no driver", self.path).cases)
+        self.assertEqual((cells.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
+        self.assertIsNotNone(figures.accuracy_against_payload(view))
+
+    def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
+        options = {"dataset": "quadratics", "algorithm": "relaysgd", "topology": "chain", "workers": 6, "momentum": 0, "weight-decay": 0}
+        for seed, rate, rows in ((1, 2 * 0.78125, 3), (2, 2 * 0.8984375, 3), (2, 2 * 0.78125, 2)):  # the last is the rate of another seed
+            self.add(self.run_of([[np.nan]] * 9, {**options, "seed": seed, "lr": rate}, lowest_loss=3,
+                                 loss_of_average=[3 + 6e-7] * rows + [3 + 4e-7] * (9 - rows)))
+        self.assertEqual(campaign_lines.read(self.path)[0]["step"], "0 30 80")
+        self.assertEqual(self.rows("relaysum-figure2")["RelaySGD, chain", "6"], ["30.0 [30.0, 30.0] n=2", "OFF", "20.0 n=1", "UNDECIDED"])
+        sweep = sweep_cases.Sweep("s", self.folder, list(campaign_lines.cases(self.path).values()))
+        self.assertIn("0123abc", report_html.page(sweep, cells.Grid(sweep.cases), [], "", []))
+
+    def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(self):
+        run = self.run_of([[0.1], [0.7], [0.8]], grid.stated_cases(published.SWEEPS / "fedavg-fashion-mnist.toml")[0])
+        run.rows["epoch"] *= 10.005
+        self.add(run)
+        rows = self.rows("fedavg-fashion-mnist")
+        self.assertEqual([rows[f"round {number}", "iid"][0] for number in (1, 2, 3)], ["70.0 n=1", "80.0 n=1", "nan"])
+
+
+if __name__ == "__main__":
+    unittest.main()
