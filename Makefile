@@ -15,7 +15,7 @@ quote  = '$(subst ','\'',$(1))'
 is_on  = $(filter-out 0 n N no No NO false False FALSE off Off OFF,$(1))
 # Paths may hold blanks, which $(abspath) would split. Some shells leave the ~ of NAME=~/folder to us.
 absolute = $(if $(filter ~%,$(firstword $(1))),$(patsubst ~%,$(HOME)%,$(1)),$(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1))
-$(foreach switch,SANITIZE DRY_RUN AGAIN V,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
+$(foreach switch,SANITIZE DRY_RUN CHECK AGAIN V,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 override DEPS := $(call absolute,$(DEPS))
 override NVCC := $(call is_on,$(NVCC))
 ifneq ($(words $(BUILD)),1)
@@ -45,6 +45,9 @@ PARALLEL_MAKE = $(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)
 LOCAL_MAKE = $(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=)
 
+# A prefix for commands during which every campaign on this machine pauses.
+PAUSING = python3 -Bm jobs.idle
+
 RUN_TESTS = $(PYTHON) jobs/run_tests.py --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
 # $(call build_tests,OPTIONS): the recipe that builds what the chosen tests need. Under -n it must not start Python.
 build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS))),,run)), \
@@ -58,9 +61,9 @@ run: driver ## set up, build, train a first sweep, print its table
 
 test: setup ## set up, build, run all tests; ONLY=REGEX chooses some
 	+$(call build_tests)
-	$(RUN_TESTS)
+	$(PAUSING) $(RUN_TESTS)
 
-test-slurm: ## a sweep through a real Slurm on this host; needs root
+test-slurm: ## sweeps and the queue through a real Slurm; needs root
 	+$(MAKE) --no-print-directory test ONLY=jobs/slurm_cluster_test
 
 # The test of two MPI libraries wants a driver with the other one, where that is installed. It runs no CUDA kernels.
@@ -70,7 +73,7 @@ other_driver = $(if $(shell command -v $(OTHER_MPICXX)),$(PARALLEL_MAKE) NVCC= B
 test-full: setup ## all tests, the long matrices and the mutants
 	+$(call build_tests,--full)
 	+$(if $(findstring mpi,$(or $(ONLY),mpi)),$(other_driver))
-	$(RUN_TESTS) --full
+	$(PAUSING) $(RUN_TESTS) --full
 	+$(if $(ONLY),,$(MAKE) --no-print-directory mutants)
 
 ## Build and install
@@ -138,6 +141,12 @@ tune: driver ## choose the learning rates of SWEEP
 claims: driver ## test the papers' claims; CLAIM=NAME chooses one
 	$(PYTHON) jobs/claims.py $(CLAIM) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again)
 
+.PHONY: campaign
+campaign: driver ## run the queue; HOURS=, ITEMS=, CLUSTER=, DRY_RUN=1, CHECK=1
+	DEPS=$(call quote,$(DEPS)) exec $(PYTHON) jobs/campaign.py --build $(BUILD) $(SET_DATA) --items=$(call quote,$(ITEMS)) \
+	  --hours=$(call quote,$(or $(HOURS),inf)) --cluster=$(call quote,$(call absolute,$(CLUSTER))) \
+	  $(if $(PRIORITY),--priority=$(PRIORITY)) $(if $(CHECK),--check) $(if $(DRY_RUN),--dry-run)
+
 ## Read results
 # Tables mark results of older sources, so an existing driver is brought up to date first.
 present_driver = $(if $(wildcard $(BUILD)/bin/train),+$(LOCAL_MAKE) $(BUILD)/bin/train)
@@ -169,18 +178,18 @@ compare-comm: venv ## two results of comm_bench: A=FILE.h5 B=FILE.h5
 ## Measure
 .PHONY: bench-train
 bench-train: build ## speed of whole steps, memory, start-up
-	$(PYTHON) jobs/bench_train.py --build $(BUILD) $(if $(DATA),--data '$(DATA)')
+	$(PAUSING) $(PYTHON) jobs/bench_train.py --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
 bench-pytorch: driver ## steps beside PyTorch, which it downloads; MODEL=lenet5
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
-	$(PYTHON) jobs/bench_pytorch.py --build $(BUILD) $(MODEL)
+	$(PAUSING) $(PYTHON) jobs/bench_pytorch.py --build $(BUILD) $(MODEL)
 
 .PHONY: bench-comm
 bench-comm: ## cost of exchanging with neighbours; RANKS=N, OPTIONS=
 	$(call set_up,onednn gtest benchmark fashion_mnist tools)
 	+$(LOCAL_MAKE) $(BUILD)/bin/comm_bench
-	$(PYTHON) jobs/bench_comm.py --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
+	$(PAUSING) $(PYTHON) jobs/bench_comm.py --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
 	$(PYTHON) -m analysis.comm_figure $(BUILD)/bench/comm.h5
 
 ## Develop

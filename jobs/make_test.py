@@ -62,6 +62,15 @@ class Make(InAFolder):
         self.call("make", "NVCC=true", "build/stamps/cuda")
         self.assertRegex(self.plan("run"), r"\.cu\.o", "a driver that has CUDA keeps it")
 
+    def test_benchmarks_and_tests_pause_the_campaign(self):
+        for target in ["test", *re.findall(r"^  (bench-\S+)", self.call("make", "help"), re.MULTILINE)]:
+            self.assertIn("jobs.idle ", self.plan(target, "PARALLEL_MAKE=:"), target)
+
+    def test_dependencies_of_the_campaigns_worktrees_are_not_read(self):
+        (self.folder / "build/campaign").mkdir(parents=True)
+        (self.folder / "build/campaign/train.d").write_text("$(error read)")
+        self.plan("help")
+
     def test_other_flags_compile_again(self):
         target = "build/obj/kernels/base/processor.o"
         self.assertIn("CXX", self.call("make", target))

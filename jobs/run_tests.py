@@ -5,7 +5,7 @@ source's line "// ranks: 1 2 3" ("// full ranks:" with --full, where there is on
 Programs of *_cuda_test.cc and *_cuda_mpi_test.cc run CUDA kernels: --cuda on_cpu takes those under BUILD/cuda_on_cpu,
 where the kernels are translated, those of kernels/ once for each order of threads (the others: all with --full);
 --cuda gpu runs those under BUILD/gpu and nothing else; --cuda none skips them by name. A line "// environment:
-NAME=VALUE" in such a source is set for its program. Python tests are jobs/*_test.py and analysis/*_test.py. A program that
+NAME=VALUE" in such a source is set for its program. Python tests are {jobs,analysis,partitions}/*_test.py. A program that
 crashes, runs out of time, reports no test or reports fewer than it ran counts as failed. Every skipped test is printed with
 its reason, and of a run that passes the lines that start with "| ". The last line is "N passed, N failed, N skipped"; the
 exit code is 0 only if something passed and nothing failed.
@@ -171,7 +171,7 @@ def find_runs(root, build, full, cuda):
         else:
             runs += program_runs(name, build / "tests" / name, root / f"{name}.cc", full)
     runs += cuda_runs(root, build, full, cuda)
-    for source in sorted([*root.glob("jobs/*_test.py"), *root.glob("analysis/*_test.py")]):
+    for source in sorted(path for folder in ("jobs", "analysis", "partitions") for path in root.glob(f"{folder}/*_test.py")):
         module = ".".join(source.relative_to(root).with_suffix("").parts)
         runs.append(Run(str(source.relative_to(root)), [sys.executable, str(ROOT / "jobs/unittest_lines.py"), module], source=source))
     return runs

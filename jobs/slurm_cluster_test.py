@@ -1,9 +1,9 @@
-"""A small sweep of "bin/train" through a whole Slurm on this host, each case on two of four nodes. One job is killed, a node is drained,
-and one job meets its time limit. At the end each case has its result once, with the bits of a local run."""
+"""Sweeps and the campaign's queue, with "bin/train", through a real Slurm on this host."""
 
 import contextlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,8 +12,14 @@ import unittest
 from pathlib import Path
 
 import slurm_on_host
+from sweep_test import FakeDriver, stem
 from train_run_test import BITS, TRAIN, contents
 
+from analysis import campaign_lines
+from jobs import launch
+from jobs.campaign_fixture import InARepository
+
+needs_slurm = unittest.skipIf(why := slurm_on_host.missing(), why)
 JOBS = Path(__file__).resolve().parent
 SWEEP = """\
 name = "small"
@@ -42,10 +48,11 @@ sbatch = ["--signal=B:USR1@10"]
 """
 
 
+@needs_slurm
 class SlurmCluster(unittest.TestCase):
+    """Each case runs on two of four nodes. One job is killed, a node is drained, and one job meets its time limit."""
+
     def setUp(self):
-        if why := slurm_on_host.missing():
-            self.skipTest(why)
         stack = contextlib.ExitStack()
         self.addCleanup(stack.close)
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
@@ -125,6 +132,64 @@ class SlurmCluster(unittest.TestCase):
         self.assertNotEqual(self.starts(1)[1], drained)
         self.assertEqual(len(self.bits("local")), 5)
         self.assertEqual(self.bits("slurm"), self.bits("local"))
+
+
+@needs_slurm
+class SharedJob(FakeDriver):
+    def test_cases_of_one_job_end_fail_and_stop_independently(self):
+        self.write('ranks = 1\n[[grid]]\nskew = ["iid", "fail", "hang"]\n')
+        (file := self.root / "cluster.toml").write_text('time = "10:00"\nranks-per-node = 3\nlauncher = "srun"\nsbatch = ["--exclusive"]\n')
+        with slurm_on_host.Cluster(self.root, nodes=1, cpus=3) as cluster:
+            cluster.environment = self.environment | cluster.environment | {"PYTHONPATH": str(JOBS.parent)}
+            submit = self.command("", file, program="slurm.py")
+
+            def expect(counts):
+                cluster.wait(counts, lambda: f"trial: 1 COMPLETE, {counts}" in cluster.ask(*self.command("status")))
+
+            self.assertIn("3 cases, 3 side by side", cluster.ask(*submit))
+            cluster.wait("the endless case", (self.bin / "hangs").exists)
+            expect("1 RUNNING, 1 FAILED")
+            cluster.ask(*submit)
+            self.assertRegex((self.results / "trial/slurm/2.txt").read_text(), f"^.*{stem('fail')}.h5$")
+            expect("1 RUNNING, 1 QUEUED")
+            cluster.ask("scancel", "--batch", "--signal=USR1", "1")
+            cluster.wait("the requeued job", lambda: self.starts().count("hang") == self.starts().count("fail") == 2)
+            cluster.ask("scancel", "1")
+            expect("1 INTERRUPTED, 1 FAILED")
+        self.assertEqual(sorted(self.starts()), ["fail", "fail", "hang", "hang", "iid"])
+
+
+@needs_slurm
+class Campaign(InARepository):
+    def test_the_queue_runs_side_by_side_once_and_with_the_digits_of_local_runs(self):
+        # In a job, every rank notes its processors and waits for the file "go".
+        self.revise('[ -z "$SLURM_ARRAY_TASK_ID" ] || { taskset -p $$ >>masks; until [ -e go ]; do sleep 0.1; done; }')
+        self.queue("seed = 1", "seed = 2")
+        self.write("cluster.toml", 'time = "10:00"\nranks-per-node = 4\nsbatch = ["--exclusive"]\n')
+        self.write("masks", "")
+        self.commit()
+        masks = self.root / "masks"
+        with tempfile.TemporaryDirectory() as folder, slurm_on_host.Cluster(folder, nodes=1, cpus=max(4, os.cpu_count())) as cluster:
+            self.environment |= cluster.environment.items() - os.environ.items()
+            # The driver is a script here, so slurm.py cannot tell that it should pass --oversubscribe.
+            self.environment.update(OMPI_MCA_rmaps_base_oversubscribe="1", PRTE_MCA_rmaps_default_mapping_policy=":oversubscribe")
+            self.assertIn("2 cases, 2 side by side", self.campaign("--cluster=cluster.toml"))
+            cluster.wait("two ranks of each case", lambda: masks.read_text().count("\n") == 4)
+            self.campaign("--cluster=cluster.toml")
+            self.campaign()  # a local campaign leaves these cases to Slurm
+            self.assertEqual(self.lines(), [])
+            self.write("go", "")
+            cluster.wait("an empty queue", lambda: not cluster.ask("squeue", "--noheader"))
+            self.campaign("--cluster=cluster.toml")
+            self.assertEqual(cluster.ask("squeue", "--noheader", "--states=all", "--format=%T"), "COMPLETED\n")
+        if launch.cores() > 1:
+            one, other = {int(line.split()[-1], 16) for line in masks.read_text().splitlines()}
+            self.assertFalse(one & other)
+        collected = {line["case"]: line for line in self.lines()}
+        self.assertEqual(len(self.lines()), 2)
+        shutil.rmtree(self.root / "results")
+        self.campaign()
+        self.assertEqual([campaign_lines.same_digits(line, collected[line["case"]]) for line in self.lines()], [True, True])
 
 
 if __name__ == "__main__":

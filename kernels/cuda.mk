@@ -7,21 +7,21 @@ ON_CPU := $(BUILD)/cuda_on_cpu
 KERNEL_COUNTS = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 --counts $(BUILD)/cuda/counts.json
 bench-kernels: setup ## speed of host kernels, counts of CUDA kernels
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels $(if $(NVCC),$(ON_CPU)/bin/bench_kernels)
-	$(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
+	$(PAUSING) $(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
 	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
 
 bench-gpu: ## speed of CUDA kernels on a GPU, beside cuDNN; OPTIONS=
 	python3 jobs/gpu_run.py check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels
-	python3 jobs/gpu_run.py bench --build $(BUILD) $(OPTIONS)
+	$(PAUSING) python3 jobs/gpu_run.py bench --build $(BUILD) $(OPTIONS)
 
 WITHOUT = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
 test-gpu: ## all CUDA tests on a GPU; writes results/gpu/
 	python3 jobs/gpu_run.py check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(GPU_TESTS)
-	python3 jobs/gpu_run.py test --build $(BUILD)
+	$(PAUSING) python3 jobs/gpu_run.py test --build $(BUILD)
 
 cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
@@ -30,7 +30,7 @@ cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 
 .PHONY: bench-cuda-on-cpu
 bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## translated kernels beside the same loops in C++
-	$(if $(NVCC),$<,echo 'no nvcc: CUDA kernels are not built')
+	$(if $(NVCC),$(PAUSING) $<,echo 'no nvcc: CUDA kernels are not built')
 
 .PHONY: mutants
 mutants: setup ## check that tests notice changed kernels; ONLY=OPERATION

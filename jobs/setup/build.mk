@@ -177,7 +177,7 @@ $(BUILD)/obj/driver_sources.o: $(DRIVER_SOURCES)
 	  $(CXX) -x c++ -c - -o $@
 $(call library,train): $(BUILD)/obj/driver_sources.o
 
--include $(shell find -H $(BUILD) -name venv -prune -o -name '*.d' -type f -print 2>/dev/null)
+-include $(shell find -H $(BUILD) -name venv -prune -o -path $(BUILD:/=)/campaign -prune -o -name '*.d' -type f -print 2>/dev/null)
 
 # --- Libraries and programs ---
 

@@ -1,0 +1,189 @@
+"""Tests of `make campaign` with "bin/train" on quadratics, in temporary repositories."""
+
+import json
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import unittest
+
+from analysis import campaign_lines
+from jobs import campaign_programs, campaign_queue, campaign_run, grid, launch
+from jobs.campaign_fixture import TRAIN, InARepository, wait_for
+
+ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
+OTHER_RATE = '[[ $* = *--out* ]] && set -- --lr 0.1 "$@"'  # a program that computes other numbers
+
+
+class Queue(InARepository):
+    def test_runs_follow_the_queue_and_happen_once(self):
+        self.queue("seed = [3, 9, 1]", "seed = [1, 2]", "seed = 4", part="only = 'seed[1-4]'")
+        self.assertRegex(self.campaign("--dry-run"), r" 1 0 2 0 0 \S+ \S+ 2 0 1 ")
+        self.assertFalse((self.root / "results").exists() or (self.root / "build/campaign").exists())
+        self.assertIn("git add results/campaign", self.campaign("--items=1,2", cores=1))
+        self.campaign()
+        self.assertEqual(re.findall(r"seed(\d)", str(self.lines("case"))), list("3124"))
+        flags, = self.root.glob("build/campaign/*/build/flags")
+        self.assertEqual(flags.read_text(), f"MARCH={campaign_programs.MARCH} NVCC=\n")
+        self.assertIn("no item '7'", self.campaign("--items=7", code=1))
+
+    def test_failures_and_missing_data_do_not_stop_it(self):
+        self.revise('[[ $* = *"--seed 1"* ]] && echo "train: broken" && exit 1')
+        self.queue("seed = 1", 'dataset = "cifar10"\ndata = "bench"', "sead = 1", "seed = 2")
+        output = self.campaign(code=1)
+        for sentence in ("train: broken; log: ", "item 2 skipped: cifar10 is missing; run 'make data DATASET=cifar10'", "FAILED: item 3"):
+            self.assertIn(sentence, output)
+        self.assertEqual((output.count("FAILED"), len(self.lines())), (2, 1))
+
+    def test_a_run_that_does_not_fit_is_left_for_one_that_does(self):
+        self.queue("seed = 1", "epochs = [40, 10]")
+        self.campaign("--items=1")
+        self.rewrite(core_seconds="3600")
+        self.assertIn("did not fit into the time left: 1", self.campaign("--hours=1.5"))
+        self.assertEqual(re.findall(r"epochs=(\d+)", str(self.lines("case"))), ["20", "10"])
+
+    def test_a_search_for_rates_continues_after_a_failed_trial(self):
+        self.revise('[[ $* = *--lr* ]] && echo "$0 $*" >>calls; [[ $* = *"--lr 0.4"* && ! -e mended ]] && exit 1')
+        self.queue("seed = 1\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
+        self.campaign(code=1)
+        self.write("mended", "")
+        self.assertIn("git add jobs/1.rates.toml", self.campaign())
+        rate, = grid.read_toml(self.root / "jobs/1.rates.toml").values()
+        self.assertIn(f"lr={rate}", self.lines("case")[0])
+        self.assertEqual(len(re.findall(r"build/campaign/.*--seed 9 --lr 0.8 ", (self.root / "calls").read_text())), 1)
+        self.assertEqual(list(self.root.glob("results/runs/campaign/*/tune-*")), [])
+
+    def test_different_digits_are_a_failure(self):
+        self.revise(f"[[ $* = *run2*seed2* ]] && {OTHER_RATE}")
+        self.queue("seed = [1, 2]", one_in=1)
+        self.assertRegex(self.campaign(code=1, cores=1), r"1 of 2 repeated .* FAILED: DIFFERENT DIGITS .*/seed2")
+
+    def test_the_digits_of_another_processor_may_differ(self):
+        self.queue("seed = 1")
+        self.campaign()
+        self.rewrite(cpu="another", digest="0")
+        self.queue("seed = 1", one_in=1)
+        self.assertIn("1 of 1 repeated", self.campaign())
+        self.assertEqual(len(self.lines()), 3)
+
+
+class Revisions(InARepository):
+    def test_another_clone_rebuilds_the_first_revision_and_a_later_method_brings_a_second(self):
+        old = self.revise('[ $1 = --show-configs ] && exec < <(sed s/relaysgd/unknown/)')
+        self.queue("seed = 1", "seed = 2", 'algorithm = "relaysgd"\ntopology = "chain"', one_in=1)
+        self.campaign("--items=1")
+        self.revise()
+        self.clone()
+        self.assertIn("2 lines: mean difference +0.00", self.campaign())
+        head = self.git("rev-parse", "HEAD")
+        for case, revisions in (("d_psgd/seed1", [old, old, head]), ("d_psgd/seed2", [old, old, head]), ("relaysgd", [head, head])):
+            self.assertCountEqual([line["revision"] for line in self.lines() if case in line["case"]], revisions)
+
+    def test_shallow_clones_and_archives_get_advice(self):
+        self.queue("seed = 1", "seed = 2")
+        self.campaign("--items=1")
+        self.clone("--depth=1")
+        self.assertIn("git fetch --unshallow", self.campaign(code=1))
+        shutil.rmtree(self.root / ".git")
+        self.assertIn("use a clone", self.campaign(code=1))
+
+    def test_lines_survive_renamed_and_added_options(self):
+        old = self.revise('''if [[ $* != *--out* ]]; then
+            sed s/inertia/momentum/ | "$train" "$@" | sed -E 's/momentum([=\\t])/inertia\\1/; /^(option.)?drop/d'; exit
+          fi
+          [[ $* = *--inertia* && $* != *--drop* ]] && set -- "${@/--inertia/--momentum}" || exit''')
+        self.revise()
+        self.queue("seed = 1", "seed = 2\ndrop = [0, 0.1]")
+        self.campaign("--items=1")
+        line, = self.lines()
+        spelled = {key: line[key].replace("momentum=", "inertia=").replace(" drop=0", "") for key in ("case", "options")}
+        self.rewrite(revision=old, **spelled)
+        self.assertIn("renamed.toml", self.campaign(code=1))
+        self.write("results/campaign/renamed.toml", '"inertia" = "momentum"')
+        self.campaign(cores=1)
+        self.assertEqual(self.lines("revision"), [old, old, self.git("rev-parse", "HEAD")])
+        report = "from analysis import sweep_cases as s; assert s.load_sweep('jobs/1.toml').cases[0].finished"
+        subprocess.run([sys.executable, "-c", report], cwd=self.root, check=True)
+
+    def test_the_check_finds_a_shift(self):
+        self.queue("seed = [1, 2, 3]", one_in=1)
+        self.campaign()
+        self.revise("# the same numbers")
+        for _ in range(2):
+            self.assertIn("3 lines: mean difference +0.00 [+0.00, +0.00], compatible", self.campaign("--check"))
+            self.assertEqual(len(self.lines()), 9)
+            self.commit()
+        self.write("bench/uncommitted.cc", "")
+        self.assertIn("commit them first", self.campaign("--check", code=1))
+        self.revise(OTHER_RATE)
+        self.assertIn("NOT compatible", self.campaign("--check", code=1))
+
+
+class Stopping(InARepository):
+    def log(self):
+        return "".join(path.read_text() for path in self.root.glob("results/runs/campaign/*/*.log"))
+
+    def test_every_signal_leaves_a_checkpoint_and_no_process(self):
+        self.queue(ENDLESS)
+        step = 0
+
+        def latest():
+            return max(map(int, re.findall(r"step-(\d+)", str(list(self.root.glob("results/runs/campaign/*/*"))))), default=0)
+
+        for number, code in ((signal.SIGKILL, -9), (signal.SIGINT, 130), (signal.SIGTERM, 143)):
+            process = self.start()
+            wait_for(lambda: latest() > step)
+            self.assertEqual(f"goes on after step {step} " in self.log(), step > 0)
+            rank, = (pid for pid, (name, parent, _) in launch.processes().items() if (name, parent) == ("train", process.pid))
+            if not step:
+                self.assertIn(f"already running in this clone (process {process.pid}", self.campaign(code=1))
+            process.send_signal(number)
+            self.finish(process, code)
+            wait_for(lambda: rank not in launch.processes())
+            self.assertEqual("stopped on request" in self.log(), code > 0)
+            step = latest()
+            self.revise(f"# {number}")
+
+    def test_the_time_limit_stops_a_run_without_an_estimate(self):
+        self.queue(ENDLESS)
+        self.assertIn("stopped; the same command continues", self.campaign("--hours=0.0003"))
+
+    def test_changes_in_the_working_tree_do_not_reach_it(self):
+        self.revise('[[ $* = *run1* ]] && for file in build/bin/train bench/train.sh jobs/2.toml jobs/*.py; do echo broken >$file; done')
+        self.queue("seed = [1, 2]", "seed = 3\n[tune]\nlr = [0.4, 0.8, 1.6]")
+        self.campaign(cores=1)
+        self.assertEqual(len(self.lines()), 3)
+
+    def test_a_long_run_takes_all_cores_and_continues_in_another_clone(self):
+        stop_at_once = "import os, signal as s, sys; s.pthread_sigmask(0, [s.SIGUSR1]); os.kill(os.getpid(), s.SIGUSR1)"
+        self.revise(f'[[ $PWD = */first && $* = *"--seed 2"* ]] && '
+                    f'exec "{sys.executable}" -c "{stop_at_once}; os.execv(sys.argv[1], sys.argv[1:])" "$train" "$@"')
+        self.queue("seed = 1", "seed = 2")
+        self.campaign("--items=1")
+        self.rewrite(core_seconds="40000")
+        self.environment["MPIRUN"] = " ".join(launch.find_launcher(TRAIN).command)
+        self.campaign(code=1)
+        self.queue("seed = 2", one_in=1)
+        self.clone()
+        cost, checkpoint = sorted(self.root.glob("results/campaign/checkpoints/*/*"))
+        cost.write_text(json.dumps(dict.fromkeys(json.loads(cost.read_text()), 5000)))
+        self.assertIn("1 of 1 repeated", self.campaign(cores=1))
+        self.assertIn(f"so far: {min(2, launch.cores())} ranks", self.log())
+        self.assertGreaterEqual(float(self.lines("core_seconds")[1]), 5000)
+        self.assertFalse(cost.exists() or checkpoint.exists())
+
+
+class CommittedQueue(unittest.TestCase):
+    def test_one_case_in_twenty_is_drawn(self):
+        ledger = campaign_queue.Ledger([], TRAIN, campaign_queue.load()["repeat-one-in"])
+        self.assertAlmostEqual(sum(ledger.is_drawn(f"train:seed{seed}") for seed in range(20000)), 1000, delta=100)
+
+    def test_the_driver_accepts_every_line_and_every_part_has_cases_with_estimates(self):
+        ledger = campaign_queue.Ledger(campaign_lines.read(), TRAIN, 1)
+        if advice := campaign_run.missing_data(TRAIN, "fashion_mnist", False):
+            self.skipTest(advice)
+        for table in campaign_queue.load()["part"]:
+            part = campaign_queue.Part(table, grid.SweepFile(grid.ROOT / table["sweep"], TRAIN))
+            for case in [*part.cases, *(case for *_, case in part.untuned)]:
+                self.assertTrue(case.config["model"] == "quadratics" or ledger.estimate(case.config) > 0, case.text)
