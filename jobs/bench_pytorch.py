@@ -1,4 +1,4 @@
-"""Training steps here and in PyTorch, side by side: python jobs/bench_pytorch.py [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
+"""Training steps beside PyTorch: python jobs/bench_pytorch.py [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
 
 The same networks, batch and optimiser, each on one thread, taking turns in one run: build/bin/bench_train --turns and
 jobs/pytorch_steps.py. PyTorch comes into BUILD/pytorch, which is made at the first start.

@@ -124,8 +124,9 @@ bool halves(const Problem& problem) {
          problem.h % 2 + problem.w % 2 == 0 && (problem.c < 8 || problem.c % 8 == 0);
 }
 
-/// Calls visit(offset in the output, offset of its window in the input, lanes) for all outputs of `row`, in order. A block of fewer channels
-/// runs over into the next pixels, which are written after it. The end of the array has no room for that and takes single channels.
+/// Calls visit(offset in the output, offset of its window in the input, lanes) for all outputs of `row`, in order.
+/// A block with fewer than eight channels runs over into the next pixels, which are written after it.
+/// The end of the array has no room for that and takes single channels.
 template <class Visit>
 SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent, int64_t c, Visit visit) {
   const int64_t size = q_extent * c;
