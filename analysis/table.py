@@ -73,7 +73,7 @@ def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
         skipped += sweep.notes
     if lines:  # those of another data set or model belong to other tables
         task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
-        cases = campaign_lines.merge(cases, {name: case for name, case in campaign_lines.cases(lines).items()
+        cases = campaign_lines.merge(cases, {name: case for name, case in campaign_lines.cases(lines, train).items()
                                              if task.items() <= case.options.items()})
     block = reproduction.Comparison(table, cases).block()
     block.notes += skipped

@@ -45,7 +45,7 @@ def _numbers(runs):
     steps = [run.steps_to_optimum(cells.SUBOPTIMALITY) for run in runs]
     if min(steps) < math.inf or any(run.diverged for run in runs):
         return "log steps", *(math.log(max(1, min(run.rows["step"][-1], count))) for run, count in zip(runs, steps))
-    return "log excess loss", *(math.log(run.rows["loss_of_average"][-1] - run.model["lowest_loss"]) for run in runs)
+    return "log excess loss", *(math.log(run.rows["loss_of_average"][-1] - float(run.model["lowest_loss"])) for run in runs)
 
 
 def compare(pairs):

@@ -44,15 +44,27 @@ class Queue(InARepository):
         self.assertEqual(re.findall(r"epochs=(\d+)", str(self.lines("case"))), ["20", "10"])
 
     def test_a_search_for_rates_continues_after_a_failed_trial(self):
-        self.revise('[[ $* = *--lr* ]] && echo "$0 $*" >>calls; [[ $* = *"--lr 0.4"* && ! -e mended ]] && exit 1')
+        self.revise('[[ $* = *--lr* ]] && echo "$0 $*" >>calls; [[ $* = *"--lr 0.8"* && ! -e mended ]] && exit 1')
         self.queue("seed = 1\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
         self.campaign(code=1)
         self.write("mended", "")
         self.assertIn("git add jobs/1.rates.toml", self.campaign())
         rate, = grid.read_toml(self.root / "jobs/1.rates.toml").values()
         self.assertIn(f"lr={rate}", self.lines("case")[0])
-        self.assertEqual(len(re.findall(r"build/campaign/.*--seed 9 --lr 0.8 ", (self.root / "calls").read_text())), 1)
+        self.assertEqual(len(re.findall(r"build/campaign/.*--seed 9 --lr 0.4 ", (self.root / "calls").read_text())), 1)
         self.assertEqual(list(self.root.glob("results/runs/campaign/*/tune-*")), [])
+
+    def test_a_cluster_gets_the_neighbouring_rates_with_each_trial(self):
+        for name in ("sbatch", "squeue"):
+            self.write(name, "#!/bin/sh\n")
+            (self.root / name).chmod(0o755)
+        self.environment["PATH"] = f"{self.root}:{self.environment['PATH']}"
+        self.write("cluster.toml", 'time = "10:00"')
+        self.queue("seed = 1\n[tune]\nlr = [0.4, 0.8, 1.6]")
+        self.campaign("--cluster=cluster.toml")
+        listed, = self.root.glob("results/runs/campaign/*/slurm/*.txt")
+        self.assertEqual(re.findall(r"build/campaign/.* --lr (\S+)", listed.read_text()), "0.025 0.05 0.1 0.2 0.4 0.8 1.6 3.2".split())
+        self.assertEqual(list(self.root.glob("results/runs/campaign/*/*.h5")), [])
 
     def test_different_digits_are_a_failure(self):
         self.revise(f"[[ $* = *run2*seed2* ]] && {OTHER_RATE}")
