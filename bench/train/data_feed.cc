@@ -8,7 +8,7 @@ namespace skewbench::train {
 
 DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state, uint64_t seed,
                    const partitions::Augmentation& augmentation, bool task_changes_images, partitions::FeatureSkew features)
-    : dataset_(dataset), state_(state), place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Holds::record)), seed_(seed),
+    : dataset_(dataset), state_(state), place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
       augmentation_(augmentation), task_changes_images_(task_changes_images), features_(std::move(features)) {
   partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});  // refuses now what no batch can have
   if (const auto& dims = dataset.shape.dims; dims.size() == 3) {

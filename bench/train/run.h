@@ -50,7 +50,7 @@ template <class T>
 class Vectors {
  public:
   Vectors(StateTable& state, const char* name, int64_t length, Keep keep)
-      : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Holds::vector, keep)) {}
+      : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Location::compute, keep)) {}
   /// Vectors that have been declared already.
   Vectors(StateTable& state, const std::string& name)
       : state_(&state),
@@ -79,8 +79,8 @@ class Run {
   Run(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
         stepper_(memory(), layout_), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()), distance_(memory(), 1),
-        loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Holds::record)),
-        rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Holds::record)).data()) {
+        loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
+        rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
     memory().upload(initial_.data(), start.data(), layout_.size() * static_cast<int64_t>(sizeof(T)));
@@ -108,7 +108,7 @@ class Run {
   /// Declares numbers that the program itself reads, the same on every rank; zeros at first.
   template <class Number>
   std::span<Number> shared_record(const char* name, int64_t length = 1) {
-    return state_.global<Number>(state_.declare_global(name, scalar_type<Number>(), length, Holds::record));
+    return state_.global<Number>(state_.declare_global(name, scalar_type<Number>(), length, Location::host));
   }
 
   int workers() const { return exchange_.placement().workers(); }

@@ -16,7 +16,7 @@ SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed) {
 }
 
 Streams::Streams(const SpreadValues& rates, exchange::VirtualClock& clock, StateTable& state)
-    : rates_(rates), clock_(clock), state_(state), handle_(state.declare_worker("streams", ScalarType::f64, 2, Holds::record)) {}
+    : rates_(rates), clock_(clock), state_(state), handle_(state.declare_worker("streams", ScalarType::f64, 2, Location::host)) {}
 
 int64_t Streams::buffered(int worker) const {
   // A worker that has waited for its k-th sample is at k / rate, and the product may be a rounding below k.

@@ -37,7 +37,7 @@ Training<T>::Training(const Settings& settings, const partitions::Dataset& datas
              queue_   ? Memory(*queue_)
              : arena_ ? Memory(*arena_)
                       : Memory()),
-      steps_(state_.declare_global("steps", ScalarType::i64, 1, Holds::record)),
+      steps_(state_.declare_global("steps", ScalarType::i64, 1, Location::host)),
       exchange_(exchange::make_transport(communicator, state_.memory(), settings.options.text("exchange")), placement_, settings.topology,
                 meter_, state_),
       task_(std::move(task)) {
@@ -80,7 +80,7 @@ void Training<T>::tell_once(const partitions::Dataset& dataset) {
                                         .element_bytes = sizeof(float),
                                         .bound = std::ssize(*longest),
                                         .fixed_length = false,
-                                        .holds = Holds::record});
+                                        .location = Location::host});
     for (const auto& [from, to] : graph.edges()) {
       const std::vector<float>& message = (*messages)[static_cast<std::size_t>(is_answer ? to : from)];
       const bool is_sent = (is_answer ? from : to) == 0;

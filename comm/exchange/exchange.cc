@@ -39,7 +39,7 @@ Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placem
                    StateTable& state)
     : transport_(std::move(transport)), of_records_(memory().on_device() ? make_transport(communicator(), Memory(), "mpi") : nullptr),
       placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter), state_(state),
-      rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Holds::record)) {
+      rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
   uint64_t hash = 0;
   for (const topology::Graph& graph : topology.graphs) hash = hash * 31 + fingerprint(std::as_bytes(std::span(graph.edges())));
   uint64_t lowest = 0, highest = 0;
@@ -56,7 +56,7 @@ int Exchange::open(Channel channel) {
   REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} is bound to {} elements of {} bytes", channel.name, channel.bound,
           channel.element_bytes);
   Open opened;
-  opened.buffer = Buffer<std::byte>(channel.holds == Holds::vector ? memory() : Memory());
+  opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
   opened.spec = std::move(channel);
   channels_.push_back(std::move(opened));
   return static_cast<int>(channels_.size()) - 1;

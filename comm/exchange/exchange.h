@@ -37,7 +37,7 @@ struct Channel {
   int64_t bound = 0;  ///< most elements of a message
   /// Every message has `bound` elements; otherwise only the sender knows, and its length travels ahead (8 bytes of wire).
   bool fixed_length = true;
-  Holds holds = Holds::vector;  ///< a vector lies in the exchange's memory; a record is posted and received on the host
+  Location location = Location::compute;  ///< where messages are posted and received: the exchange's memory or the host
   /// Receivers of other ranks may read it where it was posted, too, until they call release(): nothing is copied.
   bool is_read_in_place = false;
 };
@@ -169,7 +169,7 @@ class Exchange {
   void give_back();
   const Slice& sent(const Open& channel, int from, int to) const;
 
-  bool is_on_device(const Open& channel) const { return channel.spec.holds == Holds::vector && memory().on_device(); }
+  bool is_on_device(const Open& channel) const { return channel.spec.location == Location::compute && memory().on_device(); }
   Transport& host() { return of_records_ ? *of_records_ : *transport_; }
   const Transport& transport_of(const Open& channel) const { return of_records_ && !is_on_device(channel) ? *of_records_ : *transport_; }
 

@@ -44,7 +44,7 @@ void run_rounds(World& world) {
   for (int lane = 0; lane < world.topology.lanes; ++lane) {
     vectors.push_back(world.exchange.open({.name = "vector", .lane = lane, .element_bytes = 8, .bound = 5}));
     records.push_back(world.exchange.open(
-        {.name = "record", .addressing = Addressing::per_edge, .lane = lane, .element_bytes = 8, .bound = 1, .holds = Holds::record}));
+        {.name = "record", .addressing = Addressing::per_edge, .lane = lane, .element_bytes = 8, .bound = 1, .location = Location::host}));
     variables.push_back(world.exchange.open(
         {.name = "variable", .addressing = Addressing::per_edge, .lane = lane, .element_bytes = 8, .bound = 4, .fixed_length = false}));
   }

@@ -8,7 +8,7 @@ namespace skewbench::exchange {
 void VirtualClock::start(StateTable& state, const Placement& placement, const Speeds& speeds) {
   speeds_ = &speeds;
   state_ = &state;
-  times_ = state.declare_worker("virtual_clock", ScalarType::f64, 2, Holds::record);
+  times_ = state.declare_worker("virtual_clock", ScalarType::f64, 2, Location::host);
   ring_bandwidth_ = std::numeric_limits<double>::infinity();
   for (int i = 0, n = placement.workers(); i < n; ++i) {
     ring_latency_ = std::max(ring_latency_, speeds.latency(i, (i + 1) % n));

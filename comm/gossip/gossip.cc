@@ -34,7 +34,7 @@ void Gossip<T>::open_channels() {
   }
   if (!number_ || number_channel_ >= 0) return;
   REQUIRE(lanes == 1, "a number that travels with vectors has one weight, but {} has {} lanes", exchange_.topology().name, lanes);
-  number_channel_ = exchange_.open({.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .holds = Holds::record});
+  number_channel_ = exchange_.open({.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
 }
 
 template <class T>

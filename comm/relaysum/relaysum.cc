@@ -20,7 +20,7 @@ RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count) : exchange_(e
   const topology::Topology& topology = exchange.topology();
   require_trees(topology);
   StateTable& state = exchange.state();
-  rounds_ = state.declare_global("relaysum.rounds", ScalarType::i64, 2, Holds::record);
+  rounds_ = state.declare_global("relaysum.rounds", ScalarType::i64, 2, Location::host);
   for (int id = 0; id < topology.lanes; ++id) {
     Lane lane{};
     lane.tree = &topology.graph(0, id);
@@ -41,9 +41,9 @@ RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count) : exchange_(e
                                                              .lane = id,
                                                              .element_bytes = sizeof(int64_t),
                                                              .bound = 1,
-                                                             .holds = Holds::record}),
+                                                             .location = Location::host}),
                              .messages = state.declare_edges("relaysum.message" + suffix, scalar_type<T>(), lane.length, edges),
-                             .counts = state.declare_edges("relaysum.count" + suffix, ScalarType::i64, 1, edges, Holds::record)};
+                             .counts = state.declare_edges("relaysum.count" + suffix, ScalarType::i64, 1, edges, Location::host)};
     }
     lanes_.push_back(lane);
   }

@@ -14,9 +14,9 @@ namespace device {
 class Queue;
 }
 
-/// What an array holds, which says where it lies: vectors are worked on by kernels and lie in the run's memory; records
-/// (counts, knobs, weights) are read and written by the program itself and lie on the host, always.
-enum class Holds { vector, record };
+/// Location of an array. `compute`: the memory that kernels work in, which may be on a device (parameters, gradients).
+/// `host`: always host memory, for values that host code reads and writes directly (counters, settings, mixing weights).
+enum class Location { compute, host };
 
 /// The host's memory, that part of it which other processes read (arena.h), or a device's with the queue of all work on it. A value,
 /// passed and kept freely; queue and arena outlive it.

@@ -23,25 +23,25 @@ int StateTable::add(Array array) {
   REQUIRE(array.length > 0, "state {} has length {}; it must be positive", array.name, array.length);
   for (const Array& other : arrays_) REQUIRE(other.name != array.name, "state {} is declared twice", array.name);
   for (std::size_t i = 0; i < array.owners.size(); ++i)
-    array.memory.emplace_back(array.holds == Holds::vector ? memory_ : Memory(), array.length * bytes_of(array.type));
+    array.memory.emplace_back(array.location == Location::compute ? memory_ : Memory(), array.length * bytes_of(array.type));
   arrays_.push_back(std::move(array));
   return static_cast<int>(arrays_.size()) - 1;
 }
 
-int StateTable::declare_worker(std::string name, ScalarType type, int64_t length, Holds holds, Keep keep) {
+int StateTable::declare_worker(std::string name, ScalarType type, int64_t length, Location location, Keep keep) {
   std::vector<Owner> owners;
   for (int id = first_; id < last_; ++id) owners.emplace_back(id, -1);
-  return add({std::move(name), Scope::worker, type, length, std::move(owners), holds, keep, {}});
+  return add({std::move(name), Scope::worker, type, length, std::move(owners), location, keep, {}});
 }
 
-int StateTable::declare_global(std::string name, ScalarType type, int64_t length, Holds holds) {
-  return add({std::move(name), Scope::global, type, length, {{-1, -1}}, holds, Keep::kept, {}});
+int StateTable::declare_global(std::string name, ScalarType type, int64_t length, Location location) {
+  return add({std::move(name), Scope::global, type, length, {{-1, -1}}, location, Keep::kept, {}});
 }
 
-int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Holds holds) {
+int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Location location) {
   std::erase_if(edges, [this](const Owner& edge) { return edge.first < first_ || edge.first >= last_; });
   std::sort(edges.begin(), edges.end());
-  return add({std::move(name), Scope::edge, type, length, std::move(edges), holds, Keep::kept, {}});
+  return add({std::move(name), Scope::edge, type, length, std::move(edges), location, Keep::kept, {}});
 }
 
 std::size_t StateTable::edge_position(int handle, int from, int to) const {

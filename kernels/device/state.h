@@ -54,7 +54,7 @@ class StateTable {
     ScalarType type;
     int64_t length;             ///< elements per owner
     std::vector<Owner> owners;  ///< ascending
-    Holds holds;
+    Location location;
     Keep keep;
     std::vector<Block> memory;  ///< one zeroed block per owner
   };
@@ -63,10 +63,10 @@ class StateTable {
   StateTable(int first, int last, Memory memory = {}) : first_(first), last_(last), memory_(memory) {}
 
   /// Declares and allocates, zeroed; returns the handle. A name may be declared once.
-  int declare_worker(std::string name, ScalarType type, int64_t length, Holds holds = Holds::vector, Keep keep = Keep::kept);
-  int declare_global(std::string name, ScalarType type, int64_t length, Holds holds = Holds::vector);
+  int declare_worker(std::string name, ScalarType type, int64_t length, Location location = Location::compute, Keep keep = Keep::kept);
+  int declare_global(std::string name, ScalarType type, int64_t length, Location location = Location::compute);
   /// `edges`: (from, to) of every edge of the topology; those whose sender is hosted here get memory.
-  int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Holds holds = Holds::vector);
+  int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Location location = Location::compute);
 
   /// What grows while a run goes on, so that no array can hold it: numbers, written and read back worker by worker.
   struct Growing {

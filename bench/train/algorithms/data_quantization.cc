@@ -39,9 +39,9 @@ struct DataQuantization : Algorithm {
   LocalStep<T> local{run};
   Learner<T> learner{run};
   Vectors<T> difference = run.vectors("difference", Keep::scratch), sum = run.vectors("sum", Keep::scratch);
-  const int sent = run.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Holds::record);
-  const int up =
-      run.exchange().open({.name = "samples", .bound = samples.bytes(run.hyper().batch), .fixed_length = false, .holds = Holds::record});
+  const int sent = run.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
+  const int up = run.exchange().open(
+      {.name = "samples", .bound = samples.bytes(run.hyper().batch), .fixed_length = false, .location = Location::host});
   std::vector<std::vector<std::byte>> messages = std::vector<std::vector<std::byte>>(static_cast<std::size_t>(run.last() - run.first()));
 
   void step() override {

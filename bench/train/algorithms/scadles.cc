@@ -31,7 +31,7 @@ class Injection {
   Injection(Run<T>& run, double sharers, double shared, int64_t largest)
       : run_(run), sharers_(sharers), shared_(shared), messages_(run.feed().dataset().shape, run.feed().dataset().classes, 8),
         channel_(run.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
-        bytes_(run.state().declare_worker("injected_bytes", ScalarType::f64, 1, Holds::record)) {
+        bytes_(run.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
     run.record("injected_bytes", "sent so far as samples, in bytes", [this](int i) { return *bytes(i); });
   }
 
@@ -132,7 +132,7 @@ class AdaptiveCut {
   SparseUpdates<T> updates_;
   std::vector<SparsePart> parts_;
   Vectors<T> rest_ = run_.vectors("cut_off");
-  int record_ = run_.state().declare_worker("adaptive_cut", ScalarType::f64, 2, Holds::record);
+  int record_ = run_.state().declare_worker("adaptive_cut", ScalarType::f64, 2, Location::host);
 };
 
 template <class T>

@@ -20,7 +20,7 @@ struct Sgp : Algorithm {
   LocalStep<T> local{run};
   GossipAverage<T> push{run, topology::push_weights(run.exchange().topology())};
   Vectors<T> y = run.vectors("numerator", Keep::scratch);
-  const int w_handle = run.state().declare_worker("push_weight", ScalarType::f64, 1, Holds::record);
+  const int w_handle = run.state().declare_worker("push_weight", ScalarType::f64, 1, Location::host);
   const int64_t exchanges = run.parameters().count("exchanges");
   const bool as_published = run.parameters().word("offsets") == "published";
 

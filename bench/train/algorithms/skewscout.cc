@@ -26,7 +26,7 @@ class TravellingModels {
                                                  .element_bytes = sizeof(T),
                                                  .bound = run.layout().size(),
                                                  .fixed_length = false})),
-        sent_(run.state().declare_worker("sent_before_travelling", ScalarType::i64, 1, Holds::record)) {}
+        sent_(run.state().declare_worker("sent_before_travelling", ScalarType::i64, 1, Location::host)) {}
 
   struct Journey {
     double loss = 0;  ///< accuracy of x_i less that of x_(i-1) on the same training samples of worker i, as a fraction, mean over i

@@ -39,13 +39,13 @@ struct SplitNN : Algorithm {
     REQUIRE(network, "splitnn cuts a network in two, and --device cuda --kernels ref has none on the device");
     return *network;
   }
-  int open(const char* name, int64_t bound, int64_t element_bytes = sizeof(T), Holds holds = Holds::vector) {
+  int open(const char* name, int64_t bound, int64_t element_bytes = sizeof(T), Location location = Location::compute) {
     return run.exchange().open({.name = name,
                                 .addressing = exchange::Addressing::per_edge,
                                 .element_bytes = element_bytes,
                                 .bound = bound,
                                 .fixed_length = false,
-                                .holds = holds});
+                                .location = location});
   }
 
   Run<T>& run;
@@ -55,7 +55,7 @@ struct SplitNN : Algorithm {
   LocalStep<T> local{run};
   exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
   all_reduce::AllReduce<T> server{run.exchange().transport(), run.exchange().placement(), uncounted, run.layout().size()};
-  const int activations = open("activations", crossing), labels = open("labels", batch, sizeof(int32_t), Holds::record);
+  const int activations = open("activations", crossing), labels = open("labels", batch, sizeof(int32_t), Location::host);
   struct Part {
     int channel;
     int64_t count;
