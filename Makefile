@@ -203,6 +203,11 @@ lint: ## check the repository's rules and formatting
 	$(call set_up,all_but_python) format
 	python3 jobs/lint.py --formatter $(FORMATTER)
 
+.PHONY: same-bits
+same-bits: driver ## compare ten runs with those of REVISION=HEAD, bit for bit
+	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
+	$(PYTHON) jobs/same_bits.py $(call quote,$(or $(REVISION),HEAD)) --build $(BUILD) --devices host $(if $(NVCC),cuda)
+
 compile_commands.json: ## the compilation database, for editors
 
 clean: ## remove the build folder
