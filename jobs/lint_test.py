@@ -52,7 +52,7 @@ class RuleTest(unittest.TestCase):
             ("comm/codec/codec.cc", "comm/exchange/exchange.h"),
             ("comm/gossip/gossip.cc", "comm/relaysum/relaysum.h"),
             ("comm/gossip/gossip.cc", "partitions/split.h"),
-            ("comm/gossip/gossip_test.cc", "bench/train/run.h"),
+            ("comm/gossip/gossip_test.cc", "bench/train/context.h"),
             ("partitions/split.cc", "comm/topology/topology.h"),
             ("partitions/split.cc", "mpi.h"),
         ]

@@ -47,14 +47,14 @@ std::vector<int64_t> evaluation_steps(double interval, int64_t steps) {
 }
 
 template <class T>
-Evaluator<T>::Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models)
-    : run_(run), dataset_(dataset), models_(run.state(), models), evaluated_(workers_to_evaluate(run.workers(), workers, run.hyper().seed)),
-      mean_(run.exchange().transport(), run.exchange().placement(), uncounted_, run.layout().size()),
-      distances_(run.memory(), run.exchange().placement().local()) {
+Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models)
+    : ctx_(ctx), dataset_(dataset), models_(ctx.state(), models), evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
+      mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()),
+      distances_(ctx.memory(), ctx.exchange().placement().local()) {
   const int64_t count = std::min(samples, dataset.test.count);
   std::vector<int64_t> subset(static_cast<std::size_t>(count));  // without classes: simply the first ones
   std::iota(subset.begin(), subset.end(), int64_t{0});
-  if (run.task().has_classes()) subset = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, run.hyper().seed);
+  if (ctx.task().has_classes()) subset = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset, subset_samples_.data());
   for (const int64_t index : subset) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
@@ -63,27 +63,27 @@ Evaluator<T>::Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t
 
 template <class T>
 EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
-  return evaluate_models(at_start ? run_.x : models_, full, at_start);
+  return evaluate_models(at_start ? ctx_.x : models_, full, at_start);
 }
 
 template <class T>
 std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool full) {
   const double start = MPI_Wtime();
-  const exchange::Exchange& of_run = run_.exchange();
-  const bool on_device = run_.memory().on_device();
-  StateTable state(run_.first(), run_.last(), on_device ? run_.memory() : Memory());
+  const exchange::Exchange& of_run = ctx_.exchange();
+  const bool on_device = ctx_.memory().on_device();
+  StateTable state(ctx_.first(), ctx_.last(), on_device ? ctx_.memory() : Memory());
   exchange::Exchange apart(exchange::make_transport(of_run.communicator(), state.memory(), on_device ? "staged" : "mpi"),
                            of_run.placement(), of_run.topology(), uncounted_, state);
-  gossip::Gossip<T> averaging(apart, run_.exchanged(), {}, run_.layout().size());
-  Vectors<T> x(state, "x", run_.layout().size(), Keep::scratch), mixed(state, "mixed", run_.layout().size(), Keep::scratch);
-  run_.for_each_worker([&](int i) { run_.copy(models_(i), x(i)); });
+  gossip::Gossip<T> averaging(apart, ctx_.exchanged(), {}, ctx_.layout().size());
+  Vectors<T> x(state, "x", ctx_.layout().size(), Keep::scratch), mixed(state, "mixed", ctx_.layout().size(), Keep::scratch);
+  ctx_.for_each_worker([&](int i) { ctx_.copy(models_(i), x(i)); });
   for (int64_t round = 0; round < rounds; ++round) {
     averaging.run(round, {{x, mixed}});
     std::swap(x, mixed);
   }
-  run_.meter().seconds.evaluation += MPI_Wtime() - start;
+  ctx_.meter().seconds.evaluation += MPI_Wtime() - start;
   const EvaluationNumbers numbers = evaluate_models(x, full, /*at_start=*/false);
-  std::vector<double> accuracy(static_cast<std::size_t>(run_.workers()), std::numeric_limits<double>::quiet_NaN());
+  std::vector<double> accuracy(static_cast<std::size_t>(ctx_.workers()), std::numeric_limits<double>::quiet_NaN());
   for (std::size_t k = 0; k < evaluated_.size(); ++k) accuracy[static_cast<std::size_t>(evaluated_[k])] = numbers.accuracy[k];
   return accuracy;
 }
@@ -93,21 +93,21 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const double start = MPI_Wtime();
   const Batch samples = full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
                              : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
-  const int n = run_.workers();
-  if (!at_start) run_.complete_models();
-  const T* mean = run_.initial();
+  const int n = ctx_.workers();
+  if (!at_start) ctx_.complete_models();
+  const T* mean = ctx_.initial();
   if (!at_start) mean = mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
-  const auto& communicator = run_.exchange().communicator();
+  const auto& communicator = ctx_.exchange().communicator();
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
   double squares = 0;
-  for (const double term : exchange::all_gather(communicator, run_.exchange().placement(), uncounted_, consensus_terms(x, mean)))
+  for (const double term : exchange::all_gather(communicator, ctx_.exchange().placement(), uncounted_, consensus_terms(x, mean)))
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
   const auto share = [&](int64_t correct, double count) {
-    return run_.task().has_classes() ? static_cast<double>(correct) / count : std::numeric_limits<double>::quiet_NaN();
+    return ctx_.task().has_classes() ? static_cast<double>(correct) / count : std::numeric_limits<double>::quiet_NaN();
   };
   const std::vector<Evaluation> evaluations = evaluate_workers(x, samples, full);
   for (std::size_t k = 0; k < evaluations.size(); ++k) {
@@ -121,17 +121,17 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const Evaluation average = evaluate_in_blocks(mean, samples);
   numbers.loss_of_average = average.loss_sum / count;
   numbers.accuracy_of_average = share(average.correct, count);
-  run_.meter().seconds.evaluation += MPI_Wtime() - start;
+  ctx_.meter().seconds.evaluation += MPI_Wtime() - start;
   return numbers;
 }
 
 /// |x_i - mean|^2 of each local worker.
 template <class T>
 std::vector<double> Evaluator<T>::consensus_terms(const Vectors<T>& x, const T* mean) {
-  for (int i = run_.first(); i < run_.last(); ++i)  // the gaps are zero in both
-    squared_distance::distance<T>(run_.memory(), run_.layout().statistics_begin(), x(i), mean, distances_.data() + i - run_.first());
+  for (int i = ctx_.first(); i < ctx_.last(); ++i)  // the gaps are zero in both
+    squared_distance::distance<T>(ctx_.memory(), ctx_.layout().statistics_begin(), x(i), mean, distances_.data() + i - ctx_.first());
   std::vector<double> terms(static_cast<std::size_t>(distances_.size()));
-  run_.memory().download(terms.data(), distances_.data(), std::ssize(terms) * static_cast<int64_t>(sizeof(double)));
+  ctx_.memory().download(terms.data(), distances_.data(), std::ssize(terms) * static_cast<int64_t>(sizeof(double)));
   return terms;
 }
 
@@ -139,8 +139,8 @@ std::vector<double> Evaluator<T>::consensus_terms(const Vectors<T>& x, const T* 
 template <class T>
 bool Evaluator<T>::are_equal(const T* one, const T* other) {
   double distance = 0;
-  squared_distance::distance<T>(run_.memory(), run_.layout().size(), one, other, distances_.data());
-  run_.memory().download(&distance, distances_.data(), sizeof distance);
+  squared_distance::distance<T>(ctx_.memory(), ctx_.layout().size(), one, other, distances_.data());
+  ctx_.memory().download(&distance, distances_.data(), sizeof distance);
   return distance == 0;
 }
 
@@ -163,7 +163,7 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
   Evaluation evaluation;
   for (std::size_t k = 0; k < evaluated_.size(); ++k) {
     const int i = evaluated_[k];
-    if (!run_.exchange().placement().hosts(i)) continue;
+    if (!ctx_.exchange().placement().hosts(i)) continue;
     if (!dataset_.test.workers.empty()) {
       AlignedVector<std::byte> own;
       std::vector<int32_t> labels;
@@ -172,26 +172,26 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
         own.insert(own.end(), samples.samples + at * bytes, samples.samples + (at + 1) * bytes);
         labels.push_back(samples.labels[at]);
       }
-      evaluation = run_.task().evaluate(x(i), {std::ssize(labels), own.data(), labels.data()});
+      evaluation = ctx_.task().evaluate(x(i), {std::ssize(labels), own.data(), labels.data()});
     } else if (last < 0 || !are_equal(x(i), x(last))) {
-      evaluation = run_.task().evaluate(x(i), samples);
+      evaluation = ctx_.task().evaluate(x(i), samples);
     }
     last = i;
     all[k] = evaluation;
   }
-  join_ranks(run_.exchange().communicator(), all);
+  join_ranks(ctx_.exchange().communicator(), all);
   return all;
 }
 
 template <class T>
 Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples) {
-  const auto& communicator = run_.exchange().communicator();
+  const auto& communicator = ctx_.exchange().communicator();
   const int64_t blocks = (samples.count + kBlock - 1) / kBlock;
   std::vector<Evaluation> parts(static_cast<std::size_t>(blocks));
   for (int64_t block = communicator.rank(); block < blocks; block += communicator.size()) {
     const int64_t first = block * kBlock, count = std::min(kBlock, samples.count - first);
     parts[static_cast<std::size_t>(block)] =
-        run_.task().evaluate(parameters, {count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first, nullptr});
+        ctx_.task().evaluate(parameters, {count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first, nullptr});
   }
   join_ranks(communicator, parts);
   Evaluation sum;

@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "bench/train/run.h"
+#include "bench/train/context.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/aligned.h"
 #include "partitions/dataset.h"
@@ -28,7 +28,7 @@ class Evaluator {
   /// `samples`: how many class-balanced test samples the evaluations in between use; `workers`: how many workers are
   /// evaluated, all if there are no more, otherwise a sample keyed by the seed. `models` names the vectors of the state to evaluate.
   /// The references must outlive it.
-  Evaluator(Run<T>& run, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models = "x");
+  Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models = "x");
 
   const std::vector<int32_t>& evaluated_workers() const { return evaluated_; }
 
@@ -49,7 +49,7 @@ class Evaluator {
   std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
   Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples);
 
-  Run<T>& run_;
+  Context<T>& ctx_;
   const partitions::Dataset& dataset_;
   const Vectors<T> models_;
   std::vector<int32_t> evaluated_;

@@ -8,7 +8,7 @@
 
 #include "bench/train/evaluation.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 
 namespace skewbench::train {
 
@@ -30,35 +30,35 @@ struct Length {
 
 /// The driver's loop. Collective.
 inline Outcome train(const Settings& settings, const CaseData& data, const exchange::Communicator& communicator, Length length = {}) {
-  Training<float> training(settings, data.dataset, data.partition, communicator);
-  Run<float>& run = training.run();
-  const exchange::Placement& placement = run.exchange().placement();
-  Evaluator<float> evaluator(run, data.dataset, settings.eval_samples, settings.eval_workers, settings.evaluated);
+  Trainer<float> trainer(settings, data.dataset, data.partition, communicator);
+  Context<float>& ctx = trainer.context();
+  const exchange::Placement& placement = ctx.exchange().placement();
+  Evaluator<float> evaluator(ctx, data.dataset, settings.eval_samples, settings.eval_workers, settings.evaluated);
 
   Outcome outcome;
   outcome.first = placement.first();
   outcome.test_samples = data.dataset.test.count;
-  outcome.transport = run.exchange().transport().name();
+  outcome.transport = ctx.exchange().transport().name();
   const auto vectors = [&] {
     std::vector<std::vector<float>> all(static_cast<std::size_t>(placement.local()),
-                                        std::vector<float>(static_cast<std::size_t>(run.layout().size())));
-    for (int i = run.first(); i < run.last(); ++i) {
-      auto& x = all[static_cast<std::size_t>(i - run.first())];
-      run.memory().download(x.data(), run.x(i), std::ssize(x) * static_cast<int64_t>(sizeof(float)));
+                                        std::vector<float>(static_cast<std::size_t>(ctx.layout().size())));
+    for (int i = ctx.first(); i < ctx.last(); ++i) {
+      auto& x = all[static_cast<std::size_t>(i - ctx.first())];
+      ctx.memory().download(x.data(), ctx.x(i), std::ssize(x) * static_cast<int64_t>(sizeof(float)));
     }
     return all;
   };
   outcome.initial = vectors();
-  for (int step = 0; step < length.steps; ++step) training.step(static_cast<double>(step) / length.steps_per_epoch);
+  for (int step = 0; step < length.steps; ++step) trainer.step(static_cast<double>(step) / length.steps_per_epoch);
   outcome.x = vectors();
   exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-  outcome.train_loss = exchange::all_gather(communicator, placement, uncounted, run.take_losses());
+  outcome.train_loss = exchange::all_gather(communicator, placement, uncounted, ctx.take_losses());
   if (length.evaluate) {
     outcome.subset = evaluator.evaluate(false);
     outcome.full = evaluator.evaluate(true);
   }
   std::vector<exchange::EdgeBytes> sent;
-  for (int i = run.first(); i < run.last(); ++i) sent.push_back(run.meter().ledger.sent_by(i));
+  for (int i = ctx.first(); i < ctx.last(); ++i) sent.push_back(ctx.meter().ledger.sent_by(i));
   for (const auto& bytes : exchange::all_gather(communicator, placement, uncounted, sent)) {
     outcome.payload.push_back(bytes.payload);
     outcome.wire.push_back(bytes.wire);

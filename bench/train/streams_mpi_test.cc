@@ -8,7 +8,7 @@
 
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 #include "comm/exchange/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
@@ -27,14 +27,14 @@ std::map<std::string, std::vector<double>> after(int steps, const std::string& a
                                                  const std::string& options) {
   const Settings settings = settings_of(algorithm, stream, options);
   const CaseData data = load_case(settings);
-  Training<float> training(settings, data.dataset, data.partition, *exchange::test_communicator());
-  for (int step = 0; step < steps; ++step) training.step(0);
+  Trainer<float> trainer(settings, data.dataset, data.partition, *exchange::test_communicator());
+  for (int step = 0; step < steps; ++step) trainer.step(0);
   std::map<std::string, std::vector<double>> found;
-  for (const auto& recorded : training.run().recorded()) {
+  for (const auto& recorded : trainer.context().recorded()) {
     exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
     std::vector<double> local;
-    training.run().for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
-    found[recorded.name] = exchange::all_gather(*exchange::test_communicator(), training.run().exchange().placement(), uncounted, local);
+    trainer.context().for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
+    found[recorded.name] = exchange::all_gather(*exchange::test_communicator(), trainer.context().exchange().placement(), uncounted, local);
   }
   return found;
 }

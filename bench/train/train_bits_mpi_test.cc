@@ -61,7 +61,8 @@ void expect_same_bits_of(const std::string& model, const std::string& options = 
   for (const AlgorithmEntry& entry : algorithm_table())
     for (const auto& [algorithm, own] : with_variations ? cases_to_try(entry) : std::vector<Tried>{{entry.name, ""}})
       expect_same_bits(fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}", model,
-                                   entry.tested_on, algorithm, options, own, with_variations && entry.bears_losses ? "/drop=0.2" : ""));
+                                   entry.tested_on, algorithm, options, own,
+                                   with_variations && entry.tolerates_message_loss ? "/drop=0.2" : ""));
 }
 
 TEST(TrainBits, GroupNorm) { expect_same_bits_of("synthetic:12x12x2,3,84,40/lenet/group"); }

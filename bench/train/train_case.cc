@@ -20,7 +20,7 @@
 #include "bench/train/results/result_file.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 #include "kernels/base/partial_file.h"
 #include "kernels/products/dnnl_version.h"
 #include "partitions/data_warnings.h"
@@ -99,28 +99,28 @@ auto agreed(Action action) {
 
 /// One case in progress: everything between set-up and the final file.
 template <class T>
-class TrainingRun {
+class CaseRunner {
  public:
-  TrainingRun(const Settings& settings, const std::string& out, const std::string& command_line, const exchange::Communicator& communicator,
-              const CheckpointRules& rules, CaseData data)
+  CaseRunner(const Settings& settings, const std::string& out, const std::string& command_line, const exchange::Communicator& communicator,
+             const CheckpointRules& rules, CaseData data)
       : settings_(settings), communicator_(communicator), data_(std::move(data)),
         cores_(harness::count_cores(communicator.handle(), settings.threads)),
-        training_(settings, data_.dataset, data_.partition, communicator),
+        trainer_(settings, data_.dataset, data_.partition, communicator),
         checkpoints_(out, {settings.case_string, build_, [this] { return content_digits(data_.dataset); }}, rules, communicator) {
     if (settings_.preflight)
-      preflight_ = preflight(settings_, data_.dataset, out, exchange_, run_.exchanged() * static_cast<int64_t>(sizeof(T)));
+      preflight_ = preflight(settings_, data_.dataset, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
-      evaluator_ = std::make_unique<Evaluator<T>>(run_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
+      evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
       if (settings_.eval_gossip > 0)
-        run_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
+        ctx_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
-      REQUIRE(run_.epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
+      REQUIRE(ctx_.epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
               settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
       steps_ = std::llround(steps_in(settings_.epochs));
-      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, run_.steps_in(1));
+      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, ctx_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
-    if (!settings.trajectory) past_ = checkpoints_.read(run_.state(), recorded_names());
+    if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state(), recorded_names());
     exchange::agree(communicator, [&] {
       if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line), past_.rows);
       if (communicator.rank() == 0 && past_.costs.step == 0) checkpoints_.remove_all();  // damaged, or not wanted
@@ -129,7 +129,7 @@ class TrainingRun {
 
   std::string execute() {
     Progress progress(stdout, communicator_.rank() == 0, steps_,
-                      settings_.epochs.is_steps ? run_.epoch_after(steps_) : settings_.epochs.count);
+                      settings_.epochs.is_steps ? ctx_.epoch_after(steps_) : settings_.epochs.count);
     progress.headline(settings_.case_string);
     progress.headline(summary());
     if (settings_.preflight) progress.headline("preflight: " + preflight_);
@@ -144,7 +144,7 @@ class TrainingRun {
     if (settings_.trajectory) append_trajectory();
     auto next = std::ranges::upper_bound(evaluations, first);
     for (int64_t step = first; step < steps_; ++step) {
-      training_.step(run_.epoch_after(step));
+      trainer_.step(ctx_.epoch_after(step));
       if (settings_.trajectory) append_trajectory();
       progress.step(step + 1, MPI_Wtime() - start_);
       const bool is_due = step + 1 == *next;
@@ -163,7 +163,7 @@ class TrainingRun {
       }
       if (step + 1 < steps_ && !settings_.trajectory && write_checkpoint(step + 1, progress)) return "STOPPED";
     }
-    if (const std::string by_hand = training_.queue() ? describe_by_hand(*training_.queue()) : ""; !by_hand.empty())
+    if (const std::string by_hand = trainer_.queue() ? describe_by_hand(*trainer_.queue()) : ""; !by_hand.empty())
       progress.headline(by_hand);
     const std::string warning = warning_between_averages();
     if (!warning.empty()) progress.headline("WARNING: " + warning);
@@ -171,17 +171,17 @@ class TrainingRun {
   }
 
  private:
-  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : run_.steps_in(duration.count); }
+  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_.steps_in(duration.count); }
 
   /// Whether the evaluation after this step meets --stop-at. A continued run may know later rows already.
   bool has_reached_target(int64_t step) const {
     const EvaluationRow& row = past_.rows.back();
-    return settings_.stop_at && row.step == step && row.loss_of_average - run_.task().lowest_loss() <= *settings_.stop_at;
+    return settings_.stop_at && row.step == step && row.loss_of_average - ctx_.task().lowest_loss() <= *settings_.stop_at;
   }
 
   /// Empty unless the run has ended between two periodic averages.
   std::string warning_between_averages() const {
-    const int64_t since = training_.algorithm().steps_since_average();
+    const int64_t since = trainer_.algorithm().steps_since_average();
     if (since == 0 || settings_.workers == 1) return "";
     return fmt::format(
         "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps_,
@@ -202,7 +202,7 @@ class TrainingRun {
     gather_seconds(past.costs);
     past.history += fmt::format("{}{} ranks on {} to step {}", past.history.empty() ? "" : ", ", communicator_.size(), host_name(), step);
     const double start = MPI_Wtime();
-    const std::string error = checkpoints_.write(run_.state(), std::move(past));
+    const std::string error = checkpoints_.write(ctx_.state(), std::move(past));
     const bool is_end = demand == Checkpoints::Demand::write_and_stop;
     if (!error.empty() && is_end) throw AgreedError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
     if (!error.empty()) progress.headline(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
@@ -221,9 +221,9 @@ class TrainingRun {
       if (name == "diameter" || name == "spectral gap" || name == "smallest eigenvalue") text += fmt::format(", {} {}", name, value);
     }
     return fmt::format("{} of {} workers{}; {} parameters; {} steps; {} rank{}{}{}{}", settings_.topology.name, settings_.workers, text,
-                       run_.task().layout().parameters(), steps_, communicator_.size(), communicator_.size() == 1 ? "" : "s",
+                       ctx_.task().layout().parameters(), steps_, communicator_.size(), communicator_.size() == 1 ? "" : "s",
                        settings_.threads > 1 ? fmt::format(" of {} threads", settings_.threads) : "",
-                       training_.queue() ? fmt::format(" on {}, {}", describe_device(training_.queue()), exchange_.transport().name()) : "",
+                       trainer_.queue() ? fmt::format(" on {}, {}", describe_device(trainer_.queue()), exchange_.transport().name()) : "",
                        cores_.is_oversubscribed ? " on fewer cores: its times are no timings" : "");
   }
 
@@ -235,7 +235,7 @@ class TrainingRun {
     description.environment = harness::describe_environment(cores_, command_line);
     description.environment.emplace_back("onednn", dnnl_support::onednn_version());
     description.environment.emplace_back("instruction_set", dnnl_support::instruction_set());
-    description.environment.emplace_back("device", describe_device(training_.queue()));
+    description.environment.emplace_back("device", describe_device(trainer_.queue()));
     description.environment.emplace_back("exchange", exchange_.transport().name());
     description.environment.emplace_back("build", build_);
     if (settings_.threads > 1) description.environment.emplace_back("threads", fmt::format("{}", settings_.threads));
@@ -244,7 +244,7 @@ class TrainingRun {
     if (!warning_.empty()) description.environment.emplace_back("warning", warning_);
     if (!settings_.variant.empty()) description.environment.emplace_back("variant", settings_.variant);
     description.topology = topology_texts_;
-    const Task<T>& task = run_.task();
+    const Task<T>& task = ctx_.task();
     description.model = {{"parameters", format(task.layout().parameters())},
                          {"vector_length", format(task.layout().size())},
                          {"flops_per_sample", format(task.flops_per_sample())}};
@@ -254,13 +254,13 @@ class TrainingRun {
       for (int lane = 0; lane < topology.lanes; ++lane)
         for (const topology::Edge& edge : topology.graph(phase, lane).edges())
           description.edges.push_back({phase, lane, edge.from, edge.to});
-    if (run_.task().has_classes())
+    if (ctx_.task().has_classes())
       description.class_histogram = partitions::class_histogram(data_.partition, data_.dataset.train.labels, data_.dataset.classes);
     for (const auto& share : data_.partition) description.samples.push_back(std::ssize(share));
     description.evaluated_workers = evaluator_->evaluated_workers();
     description.workers = settings_.workers;
     description.ranks = communicator_.size();
-    description.vector_length = run_.task().layout().parameters();
+    description.vector_length = ctx_.task().layout().parameters();
     description.recorded = recorded_names();
     description.trajectory = settings_.trajectory;
     return description;
@@ -268,14 +268,14 @@ class TrainingRun {
 
   TextPairs recorded_names() {
     TextPairs names;
-    for (const auto& recorded : run_.recorded()) names.emplace_back(recorded.name, recorded.sentence);
+    for (const auto& recorded : ctx_.recorded()) names.emplace_back(recorded.name, recorded.sentence);
     return names;
   }
 
   /// Of all workers' training losses the first that is not finite; empty if there is none.
   std::string who_diverged() {
     const int64_t workers = settings_.workers, none = std::numeric_limits<int64_t>::max();
-    const auto mine = run_.diverged();
+    const auto mine = ctx_.diverged();
     int64_t first = mine ? mine->step * workers + mine->worker : none;
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &first, 1, MPI_INT64_T, MPI_MIN, communicator_.handle()));
     return first == none ? ""
@@ -287,16 +287,16 @@ class TrainingRun {
   std::string record(int64_t step, bool full, Progress& progress) {
     const auto known = std::ranges::find(past_.rows, step, &EvaluationRow::step);
     if (known != past_.rows.end()) {
-      run_.take_losses();
+      ctx_.take_losses();
       take_costs(*known);
       return why_not_finite(*known);
     }
     EvaluationRow row;
     row.step = step;
-    row.epoch = run_.epoch_after(step);
+    row.epoch = ctx_.epoch_after(step);
     row.full = full;
     row.train_loss = mean_training_loss(step);
-    int64_t samples = run_.feed().samples_drawn();
+    int64_t samples = ctx_.feed().samples_drawn();
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &samples, 1, MPI_INT64_T, MPI_SUM, communicator_.handle()));
     row.samples = samples;
     EvaluationNumbers numbers = evaluator_->evaluate(full, /*at_start=*/step == 0);
@@ -325,14 +325,14 @@ class TrainingRun {
   double mean_training_loss(int64_t step) {
     exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
     double sum = 0;
-    for (const double loss : exchange::all_gather(communicator_, placement_, uncounted, run_.take_losses())) sum += loss;
+    for (const double loss : exchange::all_gather(communicator_, placement_, uncounted, ctx_.take_losses())) sum += loss;
     const auto count = static_cast<double>(step - (past_.rows.empty() ? 0 : past_.rows.back().step)) * settings_.workers;
     return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
   }
 
   void gather_costs(EvaluationRow& row) {
     std::vector<exchange::EdgeBytes> local;
-    for (int i = placement_.first(); i < placement_.last(); ++i) local.push_back(run_.meter().ledger.sent_by(i));
+    for (int i = placement_.first(); i < placement_.last(); ++i) local.push_back(ctx_.meter().ledger.sent_by(i));
     exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
     for (const auto& sent : exchange::all_gather(communicator_, placement_, uncounted, local)) {
       row.payload_bytes.push_back(sent.payload);
@@ -352,22 +352,22 @@ class TrainingRun {
   void gather_seconds(EvaluationRow& row) {
     for (const auto& [phase, column] : kPhases) {
       (row.*column).resize(static_cast<std::size_t>(communicator_.size()));
-      MPI_CALL(MPI_Allgather(&(run_.meter().seconds.*phase), 1, MPI_DOUBLE, (row.*column).data(), 1, MPI_DOUBLE, communicator_.handle()));
+      MPI_CALL(MPI_Allgather(&(ctx_.meter().seconds.*phase), 1, MPI_DOUBLE, (row.*column).data(), 1, MPI_DOUBLE, communicator_.handle()));
     }
     row.seconds_total = MPI_Wtime() - start_;
   }
 
   /// The clocks go on from what they showed then.
   void take_costs(const EvaluationRow& row) {
-    for (const auto& [phase, column] : kPhases) run_.meter().seconds.*phase = (row.*column)[static_cast<std::size_t>(communicator_.rank())];
+    for (const auto& [phase, column] : kPhases) ctx_.meter().seconds.*phase = (row.*column)[static_cast<std::size_t>(communicator_.rank())];
     start_ = MPI_Wtime() - row.seconds_total;
   }
 
   void gather_recorded(EvaluationRow& row) {
     exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-    for (const auto& recorded : run_.recorded()) {
+    for (const auto& recorded : ctx_.recorded()) {
       std::vector<double> local;
-      run_.for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
+      ctx_.for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
       row.recorded.push_back(exchange::all_gather(communicator_, placement_, uncounted, local));
     }
   }
@@ -375,17 +375,17 @@ class TrainingRun {
   /// The trainable parameters of all workers, without the gaps of the flat vector, as float64.
   void append_trajectory() {
     std::vector<double> local;
-    std::vector<T> x(static_cast<std::size_t>(run_.task().layout().size()));
+    std::vector<T> x(static_cast<std::size_t>(ctx_.task().layout().size()));
     for (int i = placement_.first(); i < placement_.last(); ++i) {
-      run_.memory().download(x.data(), run_.x(i), std::ssize(x) * static_cast<int64_t>(sizeof(T)));
-      for (const Tensor& tensor : run_.task().layout().tensors())
+      ctx_.memory().download(x.data(), ctx_.x(i), std::ssize(x) * static_cast<int64_t>(sizeof(T)));
+      for (const Tensor& tensor : ctx_.task().layout().tensors())
         if (tensor.kind != TensorKind::running_statistic)
           local.insert(local.end(), x.begin() + tensor.offset, x.begin() + tensor.offset + tensor.length);
     }
     const auto bytes = std::as_bytes(std::span(local));
     exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
     const auto all = exchange::all_gather_bytes(communicator_, placement_, uncounted, {bytes.begin(), bytes.end()},
-                                                run_.task().layout().parameters() * static_cast<int64_t>(sizeof(double)));
+                                                ctx_.task().layout().parameters() * static_cast<int64_t>(sizeof(double)));
     write([&](ResultFile& file) { file.append_trajectory({reinterpret_cast<const double*>(all.data()), all.size() / sizeof(double)}); });
   }
 
@@ -409,7 +409,7 @@ class TrainingRun {
 
   std::vector<EdgeRow> gather_edges() {
     std::vector<int64_t> mine, all;
-    for (const auto& [edge, bytes] : run_.meter().ledger.edges()) mine.insert(mine.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
+    for (const auto& [edge, bytes] : ctx_.meter().ledger.edges()) mine.insert(mine.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
     int count = static_cast<int>(mine.size());
     std::vector<int> counts(static_cast<std::size_t>(communicator_.size())), offsets;
     MPI_CALL(MPI_Gather(&count, 1, MPI_INT, counts.data(), 1, MPI_INT, 0, communicator_.handle()));
@@ -432,9 +432,9 @@ class TrainingRun {
   const std::string warning_ = joined_warnings(settings_, data_.dataset);
   const harness::Cores cores_;
   const std::string build_ = build_hash(settings_.options.text("algorithm"), settings_.options.text("model"));
-  Training<T> training_;
-  Run<T>& run_ = training_.run();
-  exchange::Exchange& exchange_ = run_.exchange();
+  Trainer<T> trainer_;
+  Context<T>& ctx_ = trainer_.context();
+  exchange::Exchange& exchange_ = ctx_.exchange();
   const exchange::Placement& placement_ = exchange_.placement();
   std::unique_ptr<Evaluator<T>> evaluator_;
   std::vector<double> after_gossip_;  // [worker]; empty before the last step
@@ -462,7 +462,7 @@ std::string train_case(const Settings& settings, const std::string& out, const s
       }
       data = load_case(settings);
     });
-    return std::make_unique<TrainingRun<T>>(settings, out, command_line, communicator, rules, std::move(data));
+    return std::make_unique<CaseRunner<T>>(settings, out, command_line, communicator, rules, std::move(data));
   };
   if (settings.is_quadratics) return agreed([&] { return set_up(double{}); })->execute();
   return agreed([&] { return set_up(float{}); })->execute();

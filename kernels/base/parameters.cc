@@ -81,7 +81,7 @@ const std::string& Parameters::word(const std::string& name) const {
   return at->second;
 }
 
-void Parameters::turn(const std::string& name, const std::string& value) {
+void Parameters::set(const std::string& name, const std::string& value) {
   word(name);  // refuses what is no parameter
   values_[name] = value;
 }

@@ -32,7 +32,7 @@ class Parameters {
   const std::string& word(const std::string& name) const;
 
   /// Changes a value while a run goes on; the spelling stays that of the start.
-  void turn(const std::string& name, const std::string& value);
+  void set(const std::string& name, const std::string& value);
 
   /// The thing with what differs from its defaults, in the table's order: one spelling for one meaning.
   const std::string& spelling() const { return spelling_; }

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/run.h"
+#include "bench/train/context.h"
 #include "kernels/base/names.h"
 #include "kernels/base/parameters.h"
 
@@ -18,7 +18,7 @@ namespace skewbench::train {
 class Algorithm {
  public:
   virtual ~Algorithm() = default;
-  /// One step of every local worker: run.x(i) at step t -> run.x(i) at step t + 1.
+  /// One step of every local worker: ctx.x(i) at step t -> ctx.x(i) at step t + 1.
   virtual void step() = 0;
   /// For algorithms that average all models periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
@@ -40,7 +40,7 @@ enum class Codecs {
 };
 
 /// A parameter that an algorithm reads anew in every step, so that another one can turn it while training goes on.
-struct Knob {
+struct TunableParameter {
   std::string parameter;
   std::vector<std::string> values;  ///< from the one that sends most to the one that sends least; its default is among them
 };
@@ -53,14 +53,14 @@ struct AlgorithmEntry {
   std::string tested_on;  ///< a topology for 3 to 8 workers; what a refusal suggests
   std::vector<Parameter> parameters{};
   const char* before_mixing = nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
-  bool bears_losses = false;            ///< its source says what a worker does without a message: --drop is refused otherwise
+  bool tolerates_message_loss = false;  ///< its source says what a worker does without a message: --drop is refused otherwise
   bool has_own_weights = false;         ///< it does not average by the topology's mixing weights: --weights is refused
   bool sends_samples = false;           ///< or what a network makes of them: quadratics, whose samples are functions, are refused
   double eigenvalues_above = -2;  ///< of symmetric mixing weights; with others training may diverge, and a warning says so. -2: any weights
   Codecs codecs = Codecs::none;
-  Knob knob{};  ///< with one, a parameter `over` of another algorithm can name this one
-  std::function<std::unique_ptr<Algorithm>(Run<float>&)> make_float{};  // these two are the registration's
-  std::function<std::unique_ptr<Algorithm>(Run<double>&)> make_double{};
+  TunableParameter tunable{};  ///< with one, a parameter `over` of another algorithm can name this one
+  std::function<std::unique_ptr<Algorithm>(Context<float>&)> make_float{};  // these two are the registration's
+  std::function<std::unique_ptr<Algorithm>(Context<double>&)> make_double{};
 };
 
 /// Every algorithm, by name.
@@ -82,19 +82,19 @@ std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topol
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec);
 
 template <class T>
-std::unique_ptr<Algorithm> make_algorithm(const AlgorithmEntry& entry, Run<T>& run) {
-  if constexpr (std::is_same_v<T, float>) return entry.make_float(run);
-  else return entry.make_double(run);
+std::unique_ptr<Algorithm> make_algorithm(const AlgorithmEntry& entry, Context<T>& ctx) {
+  if constexpr (std::is_same_v<T, float>) return entry.make_float(ctx);
+  else return entry.make_double(ctx);
 }
 
 void register_algorithm(AlgorithmEntry entry);
 
-/// Registers a class template over the scalar whose constructor takes Run<T>&.
+/// Registers a class template over the scalar whose constructor takes Context<T>&.
 template <template <class> class Class>
 struct Registered {
   explicit Registered(AlgorithmEntry entry) {
-    entry.make_float = [](Run<float>& run) { return std::make_unique<Class<float>>(run); };
-    entry.make_double = [](Run<double>& run) { return std::make_unique<Class<double>>(run); };
+    entry.make_float = [](Context<float>& ctx) { return std::make_unique<Class<float>>(ctx); };
+    entry.make_double = [](Context<double>& ctx) { return std::make_unique<Class<double>>(ctx); };
     register_algorithm(std::move(entry));
   }
 };

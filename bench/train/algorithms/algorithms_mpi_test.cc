@@ -10,7 +10,7 @@
 #include "bench/train/algorithms/variations.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 #include "comm/exchange/mpi_test_main.h"
 #include "kernels/base/compare.h"
 
@@ -104,12 +104,12 @@ struct Problem {
     const auto dataset = quadratics_dataset(data, "quadratics", "random");
     partitions::Partition partition;
     for (int64_t i = 0; i < settings.workers; ++i) partition.push_back({i});
-    Training<double> training(settings, dataset, partition, communicator, task);
-    for (int step = 0; step < steps; ++step) training.step(static_cast<double>(step) / kStepsPerEpoch);
-    if (payload_of_first) *payload_of_first = training.run().meter().ledger.sent_by(training.run().first()).payload;
+    Trainer<double> trainer(settings, dataset, partition, communicator, task);
+    for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
+    if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
     Matrix rows(static_cast<std::size_t>(settings.workers), 0);
-    training.run().for_each_worker([&](int i) {
-      const double* x = state_of<double>(training.run().state(), name, i);
+    trainer.context().for_each_worker([&](int i) {
+      const double* x = state_of<double>(trainer.context().state(), name, i);
       Vector& row = rows[static_cast<std::size_t>(i)];
       if (of_statistic) row.push_back(x[task->layout().statistics_begin()]);
       else
@@ -171,7 +171,7 @@ TEST_P(EveryAlgorithm, IsItsFormula) {
       expect_equal(changing.run(20), changing.formula(formula->second, 20));
       Problem plain(case_of(entry, algorithm, workers, "0.03/lr=0.02/momentum=0.5" + options), 3);
       expect_equal(plain.run(20), plain.formula(formula->second, 20));
-      if (entry.bears_losses) {
+      if (entry.tolerates_message_loss) {
         Problem lossy(case_of(entry, algorithm, workers, "0/drop=0.2"), 3);
         expect_equal(lossy.run(20), lossy.formula(formula->second, 20));
       }
@@ -309,9 +309,9 @@ TEST(Algorithms, CorrectionsOfD2AddUpNoBiasOfRounding) {
   const Settings settings =
       check_options(from_case_string("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0"));
   const CaseData data = load_case(settings);
-  Training<float> training(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
-  for (int step = 0; step < 1000; ++step) training.step(0);
-  auto& run = training.run();
+  Trainer<float> trainer(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
+  for (int step = 0; step < 1000; ++step) trainer.step(0);
+  auto& run = trainer.context();
   double corrections = 0, models = 0;  // squares of the means' lengths, times 64
   for (std::size_t k = 0; k < static_cast<std::size_t>(run.layout().statistics_begin()); ++k) {
     double correction = 0, x = 0;

@@ -13,18 +13,18 @@ namespace skewbench::train {
 
 template <class T>
 struct AllReduceSgd : Algorithm {
-  explicit AllReduceSgd(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  MeanOfAll<T> mean{run};
-  Vectors<T> gradient = run.vectors("gradient", Keep::scratch);
+  explicit AllReduceSgd(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  MeanOfAll<T> mean{ctx};
+  Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
-    run.for_each_worker([&](int i) { run.train(i, run.x(i), gradient(i)); });
+    ctx.for_each_worker([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
     const T* average = mean.of(gradient);
-    run.for_each_worker([&](int i) {
-      run.copy(average, gradient(i), run.exchanged());  // behind it: the worker's own batch statistics
-      local.update(i, gradient(i), run.x(i));
+    ctx.for_each_worker([&](int i) {
+      ctx.copy(average, gradient(i), ctx.exchanged());  // behind it: the worker's own batch statistics
+      local.update(i, gradient(i), ctx.x(i));
     });
   }
 };

@@ -4,26 +4,26 @@
 //
 // In exact arithmetic it is all_reduce_sgd; the others' running statistics stay their own.
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/algorithms/learner.h"
+#include "bench/train/algorithms/parameter_server.h"
 
 namespace skewbench::train {
 
 template <class T>
 struct CentralSgd : Algorithm {
-  explicit CentralSgd(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  Learner<T> learner{run};
-  Vectors<T> gradient = run.vectors("gradient", Keep::scratch);
+  explicit CentralSgd(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  ParameterServer<T> server{ctx};
+  Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
-    run.for_each_worker([&](int i) { run.train(i, run.x(i), gradient(i)); });
-    T* const mean = run.gradient();
-    run.memory().zero(mean, run.exchanged() * static_cast<int64_t>(sizeof(T)));
-    learner.hear(gradient, mean);
-    if (learner.is_here()) run.copy(mean, gradient(0), run.exchanged());
-    run.for_each_worker([&](int i) { local.update(i, gradient(i), run.x(i)); });  // only running statistics of i > 0 outlive what comes now
-    learner.teach(run.exchanged());
+    ctx.for_each_worker([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
+    T* const mean = ctx.gradient();
+    ctx.memory().zero(mean, ctx.exchanged() * static_cast<int64_t>(sizeof(T)));
+    server.reduce(gradient, mean);
+    if (server.is_here()) ctx.copy(mean, gradient(0), ctx.exchanged());
+    ctx.for_each_worker([&](int i) { local.update(i, gradient(i), ctx.x(i)); });  // only running statistics of i > 0 outlive what comes now
+    server.broadcast(ctx.exchanged());
   }
 };
 

@@ -15,33 +15,33 @@ namespace skewbench::train {
 
 template <class T>
 struct Choco : Algorithm {
-  explicit Choco(Run<T>& r) : run(r) {
-    for (int i = 0; i < run.workers(); ++i) own.rows.push_back({{i}, {1.0}});
-    if (run.parameters().word("hats") == "initial")
-      run.for_each_worker(
-          [&](int i) { run.copy(run.initial(), hat(i), run.exchanged()), run.copy(run.initial(), sum(i), run.exchanged()); });
+  explicit Choco(Context<T>& c) : ctx(c) {
+    for (int i = 0; i < ctx.workers(); ++i) own.rows.push_back({{i}, {1.0}});
+    if (ctx.parameters().word("hats") == "initial")
+      ctx.for_each_worker(
+          [&](int i) { ctx.copy(ctx.initial(), hat(i), ctx.exchanged()), ctx.copy(ctx.initial(), sum(i), ctx.exchanged()); });
   }
-  Run<T>& run;
-  LocalStep<T> local{run};
-  compressed::Compressed<T> messages{run.exchange(), run.hyper().codec, /*has_feedback=*/false,
-                                     run.layout(),   run.exchanged(),   run.hyper().seed};
-  Vectors<T> hat = run.vectors("hat"), sum = run.vectors("sum_of_hats"), difference = run.vectors("difference", Keep::scratch);
-  topology::MixingMatrix weights = run.exchange().topology().mixing(0), own;
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  compressed::Compressed<T> messages{ctx.exchange(), ctx.hyper().codec, /*has_feedback=*/false,
+                                     ctx.layout(),   ctx.exchanged(),   ctx.hyper().seed};
+  Vectors<T> hat = ctx.vectors("hat"), sum = ctx.vectors("sum_of_hats"), difference = ctx.vectors("difference", Keep::scratch);
+  topology::MixingMatrix weights = ctx.exchange().topology().mixing(0), own;
 
   void gossip() {
-    const double step = run.parameters().number("step");
-    run.for_each_worker([&](int i) { run.combine({{1, run.x(i)}, {step, sum(i)}, {-step, hat(i)}}, run.x(i), run.exchanged()); });
+    const double step = ctx.parameters().number("step");
+    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i), ctx.exchanged()); });
   }
 
   void tell() {
-    run.for_each_worker([&](int i) { run.combine({{1, run.x(i)}, {-1, hat(i)}}, difference(i), run.exchanged()); });
+    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i), ctx.exchanged()); });
     messages.run(/*phase=*/0, difference);
     messages.add({{weights, sum}, {own, hat}});
   }
 
   void step() override {
-    const bool gossip_first = run.parameters().word("order") == "gossip_first";
-    run.for_each_worker([&](int i) { local.take(i, run.x(i)); });
+    const bool gossip_first = ctx.parameters().word("order") == "gossip_first";
+    ctx.for_each_worker([&](int i) { local.take(i, ctx.x(i)); });
     if (gossip_first) gossip();
     tell();
     if (!gossip_first) gossip();

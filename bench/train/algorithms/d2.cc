@@ -42,29 +42,29 @@ std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology)
 
 template <class T>
 struct D2 : Algorithm {
-  explicit D2(Run<T>& r) : run(r) {
-    if (form == "difference") update = run.vectors("update");
+  explicit D2(Context<T>& c) : ctx(c) {
+    if (form == "difference") update = ctx.vectors("update");
   }
-  Run<T>& run;
-  const std::string form = run.parameters().word("form");
-  LocalStep<T> local{run};
-  GossipAverage<T> gossip{run, unbiased<T>(run.exchange().topology())};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch), correction = run.vectors("correction");
+  Context<T>& ctx;
+  const std::string form = ctx.parameters().word("form");
+  LocalStep<T> local{ctx};
+  GossipAverage<T> gossip{ctx, unbiased<T>(ctx.exchange().topology())};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), correction = ctx.vectors("correction");
   std::optional<Vectors<T>> update;
 
   void step() override {
-    gossip.average([&](int i) { prepare(i, half(i), correction(i)); }, {{half, run.x}});
-    run.for_each_worker([&](int i) { run.combine({{1, run.x(i)}, {-1, half(i)}, {1, correction(i)}}, correction(i)); });
+    gossip.average([&](int i) { prepare(i, half(i), correction(i)); }, {{half, ctx.x}});
+    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {-1, half(i)}, {1, correction(i)}}, correction(i)); });
   }
 
   void prepare(int i, T* h, T* c) {
     local.take(i, h);
-    if (form == "slope") run.combine({{run.change_of_lr(), c}}, c);
+    if (form == "slope") ctx.combine({{ctx.change_of_lr(), c}}, c);
     if (update) {
-      run.combine({{1, c}, {1 - run.change_of_lr(), (*update)(i)}}, c);
-      run.combine({{1, h}, {-1, run.x(i)}}, (*update)(i));
+      ctx.combine({{1, c}, {1 - ctx.change_of_lr(), (*update)(i)}}, c);
+      ctx.combine({{1, h}, {-1, ctx.x(i)}}, (*update)(i));
     }
-    run.combine({{1, h}, {1, c}}, h);
+    ctx.combine({{1, h}, {1, c}}, h);
   }
 };
 
@@ -75,7 +75,7 @@ const Registered<D2> d2{{.name = "d2",
                          .parameters = {{"form", "update", "update | difference | slope",
                                          "what a change of the learning rate does to the correction: nothing, as in published runs; the "
                                          "other two were published without momentum"}},
-                         .bears_losses = true,
+                         .tolerates_message_loss = true,
                          .eigenvalues_above = -1. / 3}};
 
 }  // namespace skewbench::train

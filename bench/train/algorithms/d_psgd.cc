@@ -10,14 +10,14 @@ namespace skewbench::train {
 
 template <class T>
 struct DPsgd : Algorithm {
-  explicit DPsgd(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  GossipAverage<T> gossip{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch);
+  explicit DPsgd(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  GossipAverage<T> gossip{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
 
   void step() override {
-    gossip.average([&](int i) { local.take(i, half(i)); }, {{half, run.x}});
+    gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
   }
 };
 
@@ -26,6 +26,6 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                 .runs_on = any_graph,
                                 .tested_on = "ring",
                                 .before_mixing = "half_step",
-                                .bears_losses = true}};
+                                .tolerates_message_loss = true}};
 
 }  // namespace skewbench::train

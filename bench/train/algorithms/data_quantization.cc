@@ -15,7 +15,7 @@
 #include <numeric>
 
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/algorithms/learner.h"
+#include "bench/train/algorithms/parameter_server.h"
 #include "bench/train/algorithms/sample_messages.h"
 #include "kernels/base/random.h"
 
@@ -23,50 +23,50 @@ namespace skewbench::train {
 
 template <class T>
 struct DataQuantization : Algorithm {
-  explicit DataQuantization(Run<T>& r) : run(r) {
-    REQUIRE(share == 1 || run.layout().statistics_begin() == run.layout().size(),
+  explicit DataQuantization(Context<T>& c) : ctx(c) {
+    REQUIRE(share == 1 || ctx.layout().statistics_begin() == ctx.layout().size(),
             "data_quantization:select={} would take running statistics of chosen samples: choose --norm group or none", share);
     REQUIRE(
-        !has_cache || !run.feed().changes_samples(),
+        !has_cache || !ctx.feed().changes_samples(),
         "data_quantization:cache=on keeps samples as the training set has them; --augment, a skew of features and cutting larger images "
         "to size change them");
   }
-  Run<T>& run;
-  const partitions::Dataset& data = run.feed().dataset();
-  const double share = run.parameters().number("select");
-  const bool has_cache = run.parameters().word("cache") == "on", sends_difference = !run.hyper().codec.is_none();
-  SampleMessages samples{data.shape, data.classes, run.parameters().count("bits"), share < 1, has_cache ? &data.train : nullptr};
-  LocalStep<T> local{run};
-  Learner<T> learner{run};
-  Vectors<T> difference = run.vectors("difference", Keep::scratch), sum = run.vectors("sum", Keep::scratch);
-  const int sent = run.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
-  const int up = run.exchange().open(
-      {.name = "samples", .bound = samples.bytes(run.hyper().batch), .fixed_length = false, .location = Location::host});
-  std::vector<std::vector<std::byte>> messages = std::vector<std::vector<std::byte>>(static_cast<std::size_t>(run.last() - run.first()));
+  Context<T>& ctx;
+  const partitions::Dataset& data = ctx.feed().dataset();
+  const double share = ctx.parameters().number("select");
+  const bool has_cache = ctx.parameters().word("cache") == "on", sends_difference = !ctx.hyper().codec.is_none();
+  SampleMessages samples{data.shape, data.classes, ctx.parameters().count("bits"), share < 1, has_cache ? &data.train : nullptr};
+  LocalStep<T> local{ctx};
+  ParameterServer<T> server{ctx};
+  Vectors<T> difference = ctx.vectors("difference", Keep::scratch), sum = ctx.vectors("sum", Keep::scratch);
+  const int sent = ctx.state().declare_worker("sent", ScalarType::i32, has_cache ? data.train.count / 32 + 1 : 1, Location::host);
+  const int up = ctx.exchange().open(
+      {.name = "samples", .bound = samples.bytes(ctx.hyper().batch), .fixed_length = false, .location = Location::host});
+  std::vector<std::vector<std::byte>> messages = std::vector<std::vector<std::byte>>(static_cast<std::size_t>(ctx.last() - ctx.first()));
 
   void step() override {
-    run.for_each_worker([&](int i) {
-      const Batch& batch = run.draw(i);
-      std::vector<std::byte>& message = messages[static_cast<std::size_t>(i - run.first())];
-      message = samples.encode(share < 1 ? chosen(i, batch).batch() : batch, run.state().template worker<int32_t>(sent, i));
-      run.exchange().post(up, i, {message.data(), i == 0 ? 0 : std::ssize(message)});
+    ctx.for_each_worker([&](int i) {
+      const Batch& batch = ctx.draw(i);
+      std::vector<std::byte>& message = messages[static_cast<std::size_t>(i - ctx.first())];
+      message = samples.encode(share < 1 ? chosen(i, batch).batch() : batch, ctx.state().template worker<int32_t>(sent, i));
+      ctx.exchange().post(up, i, {message.data(), i == 0 ? 0 : std::ssize(message)});
       if (!sends_difference) return;
-      run.loss_and_gradient(i, run.x(i), batch, difference(i));
-      gradient_of(i, i, message, run.gradient());
-      run.combine_exchanged({{1, difference(i)}, {-1, run.gradient()}}, difference(i));
+      ctx.loss_and_gradient(i, ctx.x(i), batch, difference(i));
+      gradient_of(i, i, message, ctx.gradient());
+      ctx.combine_exchanged({{1, difference(i)}, {-1, ctx.gradient()}}, difference(i));
     });
-    run.exchange().run(/*phase=*/0, {up});
-    T* const gradient = sum(run.first());
-    run.memory().zero(gradient, run.layout().size() * static_cast<int64_t>(sizeof(T)));
-    if (sends_difference) learner.hear(difference, gradient);
-    for (int j = 0; learner.is_here() && j < run.workers(); ++j) {
+    ctx.exchange().run(/*phase=*/0, {up});
+    T* const gradient = sum(ctx.first());
+    ctx.memory().zero(gradient, ctx.layout().size() * static_cast<int64_t>(sizeof(T)));
+    if (sends_difference) server.reduce(difference, gradient);
+    for (int j = 0; server.is_here() && j < ctx.workers(); ++j) {
       const exchange::Slice message =
-          j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : run.exchange().received(up, j, 0);
-      run.record_loss(0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, run.gradient()));
-      run.combine({{1, gradient}, {1.0 / run.workers(), run.gradient()}}, gradient, run.layout().size());
+          j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : ctx.exchange().received(up, j, 0);
+      ctx.record_loss(0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, ctx.gradient()));
+      ctx.combine({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient, ctx.layout().size());
     }
-    if (learner.is_here()) local.update(0, gradient, run.x(0));
-    learner.teach(run.layout().size());
+    if (server.is_here()) local.update(0, gradient, ctx.x(0));
+    server.broadcast(ctx.layout().size());
   }
 
   /// Loss and gradient on the samples of a message that `sender` wrote, computed by `worker`.
@@ -74,9 +74,9 @@ struct DataQuantization : Algorithm {
     Samples received;
     samples.decode(message, received);
     Batch batch = received.batch();
-    batch.worker = sender, batch.before = run.step() * run.hyper().batch;
-    if (batch.count > 0) return run.loss_and_gradient(worker, run.x(worker), batch, gradient);
-    run.memory().zero(gradient, run.layout().size() * static_cast<int64_t>(sizeof(T)));
+    batch.worker = sender, batch.before = ctx.step() * ctx.hyper().batch;
+    if (batch.count > 0) return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
+    ctx.memory().zero(gradient, ctx.layout().size() * static_cast<int64_t>(sizeof(T)));
     return 0;
   }
 
@@ -84,9 +84,9 @@ struct DataQuantization : Algorithm {
   Samples chosen(int worker, const Batch& batch) {
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)
-      loss.push_back(run.evaluate(worker, run.x(worker), {1, batch.samples + k * data.shape.bytes(), batch.labels + k}).loss_sum);
+      loss.push_back(ctx.evaluate(worker, ctx.x(worker), {1, batch.samples + k * data.shape.bytes(), batch.labels + k}).loss_sum);
     const double mean = std::accumulate(loss.begin(), loss.end(), 0.0) / static_cast<double>(batch.count);
-    Random random(run.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(run.step()), Purpose::importance);
+    Random random(ctx.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx.step()), Purpose::importance);
     Samples some;
     for (int64_t k = 0; k < batch.count; ++k) {
       const double probability = std::min(1.0, share * (1 + (mean > 0 ? loss[static_cast<std::size_t>(k)] / mean : 1)) / 2);

@@ -142,16 +142,16 @@ TEST(DataQuantization, WeightsOfChosenSamplesLeaveNoBias) {
   const auto steps_of = [](const std::string& algorithm, int count) {
     const Settings settings = settings_of(algorithm, "logistic/none", "none", "/lr=1/momentum=0/weight-decay=0");
     const CaseData data = load_case(settings);
-    Training<float> training(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
+    Trainer<float> trainer(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
     std::vector<Vector> steps;
     for (int t = 0; t < count; ++t) {
       const auto point = [](int64_t e) { return e < 108 ? static_cast<float>(e % 7 - 3) / 20 : 0; };
-      training.run().for_each_worker([&](int i) {
-        for (int64_t e = 0; e < 128; ++e) training.run().x(i)[e] = point(e);
+      trainer.context().for_each_worker([&](int i) {
+        for (int64_t e = 0; e < 128; ++e) trainer.context().x(i)[e] = point(e);
       });
-      training.step(0);
+      trainer.step(0);
       for (Vector& step = steps.emplace_back(); std::ssize(step) < 108;)
-        step.push_back(training.run().x(0)[step.size()] - point(std::ssize(step)));
+        step.push_back(trainer.context().x(0)[step.size()] - point(std::ssize(step)));
     }
     return steps;
   };

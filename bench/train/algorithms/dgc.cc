@@ -23,59 +23,59 @@ namespace skewbench::train {
 
 template <class T>
 struct Dgc : Algorithm {
-  explicit Dgc(Run<T>& r) : run(r) {
-    REQUIRE(!is_official || !run.hyper().mix_statistics,
+  explicit Dgc(Context<T>& c) : ctx(c) {
+    REQUIRE(!is_official || !ctx.hyper().mix_statistics,
             "dgc:form=official keeps running statistics local: it has no --running-stats mixed");
   }
-  Run<T>& run;
-  const bool is_official = run.parameters().word("form") == "official";
-  const double share = run.parameters().word("updates") == "mean" ? 1.0 / run.workers() : 1;  // of each worker's step, for quagmire
-  LocalStep<T> local{run};
-  SparseUpdates<T> updates{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch), unsent = run.vectors("unsent"), decay_momentum = run.vectors("decay_momentum");
+  Context<T>& ctx;
+  const bool is_official = ctx.parameters().word("form") == "official";
+  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // of each worker's step, for quagmire
+  LocalStep<T> local{ctx};
+  SparseUpdates<T> updates{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"), decay_momentum = ctx.vectors("decay_momentum");
 
   void step() override {
     const std::vector<SparsePart> parts = parts_of_step();
-    run.for_each_worker([&](int i) {
+    ctx.for_each_worker([&](int i) {
       is_official ? gather_direction(i) : gather_step(i);
       updates.take_largest(i, parts, unsent(i));
-      if (run.parameters().word("masking") == "on" && local.momentum(i)) updates.clear_taken(i, local.momentum(i));
+      if (ctx.parameters().word("masking") == "on" && local.momentum(i)) updates.clear_taken(i, local.momentum(i));
     });
     updates.exchange();
-    T* const sum = run.gradient();  // the same for all workers
-    run.memory().zero(sum, run.exchanged() * static_cast<int64_t>(sizeof(T)));
-    updates.add(run.first(), /*with_own=*/true, [&](int64_t) { return parts; }, sum);
-    run.for_each_worker(
-        [&](int i) { run.combine_exchanged({{1, run.x(i)}, {is_official ? -run.lr() / run.workers() : 1, sum}}, run.x(i)); });
+    T* const sum = ctx.gradient();  // the same for all workers
+    ctx.memory().zero(sum, ctx.exchanged() * static_cast<int64_t>(sizeof(T)));
+    updates.add(ctx.first(), /*with_own=*/true, [&](int64_t) { return parts; }, sum);
+    ctx.for_each_worker(
+        [&](int i) { ctx.combine_exchanged({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i)); });
   }
 
   void gather_step(int i) {
     local.take(i, half(i));
-    updates.accumulate(share, run.x(i), half(i), unsent(i), unsent(i));
-    run.copy_unexchanged(half(i), run.x(i));
+    updates.accumulate(share, ctx.x(i), half(i), unsent(i), unsent(i));
+    ctx.copy_unexchanged(half(i), ctx.x(i));
   }
 
   void gather_direction(int i) {
-    sgd::Options direction = run.optimizer(), decay = direction;
+    sgd::Options direction = ctx.optimizer(), decay = direction;
     direction.lr = -1, direction.weight_decay = 0, direction.frozen_statistics = true;
-    T *x = run.x(i), *v = unsent(i), *gradient = run.gradient();
-    run.train(i, x, gradient);
-    run.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
-    run.memory().zero(gradient, run.layout().statistics_begin() * static_cast<int64_t>(sizeof(T)));  // behind it: the batch's statistics
-    run.step_of(decay, x, gradient, x, {decay_momentum(i)});
+    T *x = ctx.x(i), *v = unsent(i), *gradient = ctx.gradient();
+    ctx.train(i, x, gradient);
+    ctx.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
+    ctx.memory().zero(gradient, ctx.layout().statistics_begin() * static_cast<int64_t>(sizeof(T)));  // behind it: the batch's statistics
+    ctx.step_of(decay, x, gradient, x, {decay_momentum(i)});
   }
 
   double sent_share() const {
-    const double last = run.parameters().number("share"), length = run.parameters().number("stage");
-    const double stage = length > 0 ? std::floor(run.epoch() / length) : 5;
+    const double last = ctx.parameters().number("share"), length = ctx.parameters().number("stage");
+    const double stage = length > 0 ? std::floor(ctx.epoch() / length) : 5;
     if (is_official) return stage < 5 ? std::pow(last, (stage + 1) / 6) : last;
     return stage < 4 ? std::max(last, std::array{0.25, 0.0625, 0.015625, 0.004}[static_cast<std::size_t>(stage)]) : last;
   }
 
   std::vector<SparsePart> parts_of_step() const {
     std::vector<SparsePart> parts;
-    for (const Tensor& tensor : run.layout().tensors()) {
-      if (tensor.offset >= run.exchanged()) break;
+    for (const Tensor& tensor : ctx.layout().tensors()) {
+      if (tensor.offset >= ctx.exchanged()) break;
       const double wanted = sent_share() * static_cast<double>(tensor.length);
       const bool is_whole = tensor.kind == TensorKind::running_statistic || (is_official && tensor.kind != TensorKind::weight);
       const int64_t k = is_whole ? tensor.length : std::max<int64_t>(1, static_cast<int64_t>(is_official ? std::ceil(wanted) : wanted));
@@ -99,6 +99,7 @@ const Registered<Dgc> dgc{
                     {"updates", "published", "published | mean",
                      "quagmire sums them, n workers move n times as far as all_reduce_sgd; mean: as far, at equal learning rates"}},
      .has_own_weights = true,
-     .knob = {"stage", {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // down to 1 SkewScout's list, from memory; ours for short runs
+     .tunable = {"stage",
+                 {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // down to 1 SkewScout's list, from memory; ours for short runs
 
 }  // namespace skewbench::train

@@ -9,9 +9,9 @@ namespace skewbench::train::formulas {
 /// A step of the rule that `over` names.
 inline void skewscout(World& all, const std::map<std::string, std::function<void(World&)>>& rules) {
   const std::string over = all.parameters().word("over"), controller = all.parameters().word("controller");
-  const auto& knob = find_algorithm(over).entry.knob;
-  const auto& name = knob.parameter;
-  const auto& values = knob.values;
+  const auto& tunable = find_algorithm(over).entry.tunable;
+  const auto& name = tunable.parameter;
+  const auto& values = tunable.values;
   const auto number = [&](const char* of) { return all.parameters().number(of); };
   Vector &seen = all.keep("J + 1")[0], &sent = all.keep("sent")[0];  // 0: never used
   const auto theta = static_cast<std::size_t>(std::ranges::find(values, all.parameters().word(name)) - values.begin());
@@ -40,7 +40,7 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
       if (gain(to) <= 0 && !dares) to = 0;
     }
     const std::size_t next = theta + static_cast<std::size_t>(to);
-    if (next < values.size()) all.algorithm.turn(name, values[next]);
+    if (next < values.size()) all.algorithm.set(name, values[next]);
   }
   rules.at(over)(all);
 }

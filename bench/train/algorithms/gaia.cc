@@ -17,31 +17,31 @@ namespace skewbench::train {
 
 template <class T>
 struct Gaia : Algorithm {
-  explicit Gaia(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  SparseUpdates<T> updates{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch), unsent = run.vectors("unsent");
-  const double share = run.parameters().word("updates") == "mean" ? 1.0 / run.workers() : 1;
+  explicit Gaia(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  SparseUpdates<T> updates{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent");
+  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;
 
   double threshold() const {
-    const double first = run.parameters().number("threshold");
-    const std::string& decay = run.parameters().word("decay");
-    return decay == "rate" ? first * run.lr_factor() : decay == "sqrt" ? first / std::sqrt(static_cast<double>(run.step() + 1)) : first;
+    const double first = ctx.parameters().number("threshold");
+    const std::string& decay = ctx.parameters().word("decay");
+    return decay == "rate" ? first * ctx.lr_factor() : decay == "sqrt" ? first / std::sqrt(static_cast<double>(ctx.step() + 1)) : first;
   }
 
   void step() override {
-    run.for_each_worker([&](int i) {
-      T *x = run.x(i), *v = unsent(i);
+    ctx.for_each_worker([&](int i) {
+      T *x = ctx.x(i), *v = unsent(i);
       local.take(i, half(i));
       updates.accumulate(share, x, half(i), v, v);
       updates.accumulate(share, x, half(i), x, x);
-      run.copy_unexchanged(half(i), x);
+      ctx.copy_unexchanged(half(i), x);
       updates.take_significant(i, threshold(), x, v);
     });
     updates.exchange();
     const auto parts_of = [&](int64_t length) { return std::vector{updates.significant_part(length)}; };
-    run.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, parts_of, run.x(i)); });
+    ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, parts_of, ctx.x(i)); });
   }
 };
 
@@ -56,6 +56,6 @@ const Registered<Gaia> gaia{
                     {"updates", "published", "published | mean",
                      "they are summed, n workers move n times as far as all_reduce_sgd; mean: as far, at equal learning rates"}},
      .has_own_weights = true,
-     .knob = {"threshold", {"0.02", "0.05", "0.1", "0.2", "0.3", "0.4", "0.5"}}}};  // SkewScout's list, from memory
+     .tunable = {"threshold", {"0.02", "0.05", "0.1", "0.2", "0.3", "0.4", "0.5"}}}};  // SkewScout's list, from memory
 
 }  // namespace skewbench::train

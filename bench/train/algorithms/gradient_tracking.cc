@@ -13,32 +13,32 @@ namespace skewbench::train {
 
 template <class T>
 struct GradientTracking : Algorithm {
-  explicit GradientTracking(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  const bool tracks_updates = run.parameters().word("form") == "relaysgd";
-  LocalStep<T> local{run};
-  GossipAverage<T> gossip{run};
-  Vectors<T> correction = run.vectors("correction"), tracked = run.vectors("tracked", Keep::scratch);
-  Vectors<T> averaged = run.vectors("averaged", Keep::scratch), moved = run.vectors("moved", Keep::scratch);
+  explicit GradientTracking(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  const bool tracks_updates = ctx.parameters().word("form") == "relaysgd";
+  LocalStep<T> local{ctx};
+  GossipAverage<T> gossip{ctx};
+  Vectors<T> correction = ctx.vectors("correction"), tracked = ctx.vectors("tracked", Keep::scratch);
+  Vectors<T> averaged = ctx.vectors("averaged", Keep::scratch), moved = ctx.vectors("moved", Keep::scratch);
 
   void step() override {
-    if (tracks_updates) gossip.average([&](int i) { track_update(i); }, {{moved, run.x}, {tracked, averaged}});
-    else gossip.average([&](int i) { track_gradient(i); }, {{run.x, moved}, {tracked, averaged}});
-    run.for_each_worker([&](int i) {
-      run.combine({{1, averaged(i)}, {-1, tracked(i)}, {1, correction(i)}}, correction(i));
-      if (!tracks_updates) local.update_from(i, moved(i), tracked(i), run.x(i));
+    if (tracks_updates) gossip.average([&](int i) { track_update(i); }, {{moved, ctx.x}, {tracked, averaged}});
+    else gossip.average([&](int i) { track_gradient(i); }, {{ctx.x, moved}, {tracked, averaged}});
+    ctx.for_each_worker([&](int i) {
+      ctx.combine({{1, averaged(i)}, {-1, tracked(i)}, {1, correction(i)}}, correction(i));
+      if (!tracks_updates) local.update_from(i, moved(i), tracked(i), ctx.x(i));
     });
   }
 
   void track_update(int i) {
     local.take(i, moved(i));
-    run.combine({{1, moved(i)}, {-1, run.x(i)}, {1, correction(i)}}, tracked(i));
-    run.combine({{1, moved(i)}, {1, correction(i)}}, moved(i));
+    ctx.combine({{1, moved(i)}, {-1, ctx.x(i)}, {1, correction(i)}}, tracked(i));
+    ctx.combine({{1, moved(i)}, {1, correction(i)}}, moved(i));
   }
 
   void track_gradient(int i) {
-    run.train(i, run.x(i), tracked(i));
-    run.combine({{1, tracked(i)}, {1, run.x(i), Run<T>::Times::decay}, {1, correction(i)}}, tracked(i));
+    ctx.train(i, ctx.x(i), tracked(i));
+    ctx.combine({{1, tracked(i)}, {1, ctx.x(i), Context<T>::Times::decay}, {1, correction(i)}}, tracked(i));
   }
 };
 
@@ -50,6 +50,6 @@ const Registered<GradientTracking> gradient_tracking{
      .parameters = {{"form", "relaysgd", "relaysgd | qg",
                      "what is tracked: updates, momentum included, or gradients, with the momentum behind; neither has published results "
                      "of deep learning"}},
-     .bears_losses = true}};
+     .tolerates_message_loss = true}};
 
 }  // namespace skewbench::train

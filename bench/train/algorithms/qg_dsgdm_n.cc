@@ -19,41 +19,41 @@ namespace skewbench::train {
 
 template <class T>
 struct QgDsgdmN : Algorithm {
-  explicit QgDsgdmN(Run<T>& r) : run(r) {
-    REQUIRE(is_adam || run.hyper().momentum > 0, "qg_dsgdm_n is about its momentum: --momentum must be positive, not {}",
-            run.hyper().momentum);
+  explicit QgDsgdmN(Context<T>& c) : ctx(c) {
+    REQUIRE(is_adam || ctx.hyper().momentum > 0, "qg_dsgdm_n is about its momentum: --momentum must be positive, not {}",
+            ctx.hyper().momentum);
   }
-  Run<T>& run;
-  const bool is_adam = run.hyper().is_adam, has_local_first = run.parameters().word("adam") == "local_first";
-  const double mu = run.parameters().number("mu");
-  LocalStep<T> local{run};
-  GossipAverage<T> gossip{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch), averaged = run.vectors("averaged", Keep::scratch);
+  Context<T>& ctx;
+  const bool is_adam = ctx.hyper().is_adam, has_local_first = ctx.parameters().word("adam") == "local_first";
+  const double mu = ctx.parameters().number("mu");
+  LocalStep<T> local{ctx};
+  GossipAverage<T> gossip{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), averaged = ctx.vectors("averaged", Keep::scratch);
 
   void step() override {
     gossip.average([&](int i) { is_adam ? take_adam(i) : local.take(i, half(i), /*keep_momentum=*/true); }, {{half, averaged}});
-    run.for_each_worker([&](int i) {
-      T *x = run.x(i), *momentum = local.momentum(i);
-      const double length = is_adam ? run.distance(x, averaged(i)) : 0;
-      run.combine({{1, x}, {-1, averaged(i)}}, x);  // rounded once
+    ctx.for_each_worker([&](int i) {
+      T *x = ctx.x(i), *momentum = local.momentum(i);
+      const double length = is_adam ? ctx.distance(x, averaged(i)) : 0;
+      ctx.combine({{1, x}, {-1, averaged(i)}}, x);  // rounded once
       if (is_adam) follow(i, length);
-      else run.combine({{mu, momentum}, {1 - mu, x, Run<T>::Times::per_rate}}, momentum);
-      run.copy(averaged(i), x);
+      else ctx.combine({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
+      ctx.copy(averaged(i), x);
     });
   }
 
   void take_adam(int i) {
-    sgd::Options adam = run.optimizer();
+    sgd::Options adam = ctx.optimizer();
     adam.dampened = has_local_first;
-    run.train(i, run.x(i), run.gradient());
-    run.step_of(adam, run.x(i), run.gradient(), half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
+    ctx.train(i, ctx.x(i), ctx.gradient());
+    ctx.step_of(adam, ctx.x(i), ctx.gradient(), half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
   /// The moments take in x_i, a difference of models of this length, as if it were a gradient; a rate of 0 leaves x_i.
   void follow(int i, double length) {
-    T* u = run.x(i);
-    run.combine({{1 / (length + 1e-8), u}}, u);
-    run.step_of({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {local.momentum(i), !has_local_first},
+    T* u = ctx.x(i);
+    ctx.combine({{1 / (length + 1e-8), u}}, u);
+    ctx.step_of({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {local.momentum(i), !has_local_first},
                 {local.second_moment(i)});
   }
 };
@@ -68,6 +68,6 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
           {"adam", "published", "published | local_first",
            "with --optimizer adam, as in the paper's runs by its author's word; or with a local first moment, the code's default since"}},
      .before_mixing = "half_step",
-     .bears_losses = true}};
+     .tolerates_message_loss = true}};
 
 }  // namespace skewbench::train

@@ -12,22 +12,22 @@ namespace skewbench::train {
 
 template <class T>
 struct RelaySgd : Algorithm {
-  explicit RelaySgd(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  RelayAverage<T> relay{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch);
-  const exchange::VectorOf<const T> missing = stand_in(run.parameters().word("missing"));
+  explicit RelaySgd(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  RelayAverage<T> relay{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
+  const exchange::VectorOf<const T> missing = stand_in(ctx.parameters().word("missing"));
 
   exchange::VectorOf<const T> stand_in(const std::string& name) {
-    if (name == "initial") return [this](int) { return run.initial(); };
+    if (name == "initial") return [this](int) { return ctx.initial(); };
     if (name == "own") return half;
-    if (name == "previous") return run.x;
+    if (name == "previous") return ctx.x;
     return nullptr;  // counts
   }
 
   void step() override {
-    relay.average([&](int i) { local.take(i, half(i)); }, half, run.x, missing);
+    relay.average([&](int i) { local.take(i, half(i)); }, half, ctx.x, missing);
   }
 };
 
@@ -41,7 +41,7 @@ const Registered<RelaySgd> relaysgd{
            "stands in for models that have not arrived: the initial one, the worker's own, its last average; counts: nothing, the mean "
            "is of those that have"}},
      .before_mixing = "half_step",
-     .bears_losses = true,
+     .tolerates_message_loss = true,
      .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -10,23 +10,23 @@ namespace skewbench::train {
 
 template <class T>
 struct RelaySgdGrad : Algorithm {
-  explicit RelaySgdGrad(Run<T>& r) : run(r) {}
-  Run<T>& run;
-  LocalStep<T> local{run};
-  RelayAverage<T> relay{run};
-  Vectors<T> update = run.vectors("update", Keep::scratch), mean = run.vectors("mean_update", Keep::scratch);
+  explicit RelaySgdGrad(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  RelayAverage<T> relay{ctx};
+  Vectors<T> update = ctx.vectors("update", Keep::scratch), mean = ctx.vectors("mean_update", Keep::scratch);
 
   void step() override {
     const auto prepare = [&](int i) {
       local.take(i, update(i));
-      run.copy(update(i), mean(i));          // stands in for what is missing: the own running statistics, which are relayed as they are,
-      run.combine({{0, mean(i)}}, mean(i));  // and zeros
-      run.combine({{1, update(i)}, {-1, run.x(i)}}, update(i));
+      ctx.copy(update(i), mean(i));          // stands in for what is missing: the own running statistics, which are relayed as they are,
+      ctx.combine({{0, mean(i)}}, mean(i));  // and zeros
+      ctx.combine({{1, update(i)}, {-1, ctx.x(i)}}, update(i));
     };
     relay.average(prepare, update, mean, mean);
-    run.for_each_worker([&](int i) {
-      run.combine({{1, run.x(i)}, {1, mean(i)}}, mean(i));
-      run.copy(mean(i), run.x(i));
+    ctx.for_each_worker([&](int i) {
+      ctx.combine({{1, ctx.x(i)}, {1, mean(i)}}, mean(i));
+      ctx.copy(mean(i), ctx.x(i));
     });
   }
 };
@@ -35,7 +35,7 @@ const Registered<RelaySgdGrad> relaysgd_grad{{.name = "relaysgd_grad",
                                               .sentence = "RelaySum averaging of the updates instead of the models (Vogels et al. 2021)",
                                               .runs_on = trees,
                                               .tested_on = "binary_tree",
-                                              .bears_losses = true,
+                                              .tolerates_message_loss = true,
                                               .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -28,35 +28,35 @@ template <class T>
 class Injection {
  public:
   /// Of batches of at most `largest` samples, on a complete graph. Records the bytes.
-  Injection(Run<T>& run, double sharers, double shared, int64_t largest)
-      : run_(run), sharers_(sharers), shared_(shared), messages_(run.feed().dataset().shape, run.feed().dataset().classes, 8),
-        channel_(run.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
-        bytes_(run.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
-    run.record("injected_bytes", "sent so far as samples, in bytes", [this](int i) { return *bytes(i); });
+  Injection(Context<T>& ctx, double sharers, double shared, int64_t largest)
+      : ctx_(ctx), sharers_(sharers), shared_(shared), messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
+        channel_(ctx.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
+        bytes_(ctx.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
+    ctx.record("injected_bytes", "sent so far as samples, in bytes", [this](int i) { return *bytes(i); });
   }
 
   /// The local workers' batches, ascending -> the same with what others send them. Valid until the next call.
   std::vector<Batch> add_to(const std::vector<Batch>& own) {
     std::vector<int64_t> order =
-        permutation(run_.workers(), Random(run_.hyper().seed, 0, static_cast<uint32_t>(run_.step()), Purpose::injection));
-    order.resize(static_cast<std::size_t>(std::ceil(sharers_ * run_.workers())));
+        permutation(ctx_.workers(), Random(ctx_.hyper().seed, 0, static_cast<uint32_t>(ctx_.step()), Purpose::injection));
+    order.resize(static_cast<std::size_t>(std::ceil(sharers_ * ctx_.workers())));
     sent_.clear();
-    for (int i = run_.first(); i < run_.last(); ++i) {
+    for (int i = ctx_.first(); i < ctx_.last(); ++i) {
       Batch part = own[index(i)];
       part.count = std::ranges::count(order, i) * std::llround(std::ceil(shared_ * static_cast<double>(part.count)));
       sent_.push_back(messages_.encode(part));
-      *bytes(i) += static_cast<double>((run_.workers() - 1) * std::ssize(sent_.back()));
+      *bytes(i) += static_cast<double>((ctx_.workers() - 1) * std::ssize(sent_.back()));
     }
-    run_.for_each_worker([&](int i) { run_.exchange().post(channel_, i, {sent_[index(i)].data(), std::ssize(sent_[index(i)])}); });
-    run_.exchange().run(/*phase=*/0, {channel_});
+    ctx_.for_each_worker([&](int i) { ctx_.exchange().post(channel_, i, {sent_[index(i)].data(), std::ssize(sent_[index(i)])}); });
+    ctx_.exchange().run(/*phase=*/0, {channel_});
     together_.assign(own.size(), {});
     std::vector<Batch> batches;
-    for (int i = run_.first(); i < run_.last(); ++i) {
+    for (int i = ctx_.first(); i < ctx_.last(); ++i) {
       Samples& all = together_[index(i)];
       messages_.decode(messages_.encode(own[index(i)]), all);
-      for (int j = 0; j < run_.workers(); ++j) {
+      for (int j = 0; j < ctx_.workers(); ++j) {
         if (j == i) continue;
-        const exchange::Slice slice = run_.exchange().received(channel_, j, i);
+        const exchange::Slice slice = ctx_.exchange().received(channel_, j, i);
         messages_.decode({slice.template as<std::byte>(), static_cast<std::size_t>(slice.count)}, all);
       }
       batches.push_back(all.batch());
@@ -66,10 +66,10 @@ class Injection {
   }
 
  private:
-  std::size_t index(int worker) const { return static_cast<std::size_t>(worker - run_.first()); }
-  double* bytes(int worker) const { return run_.state().template worker<double>(bytes_, worker).data(); }
+  std::size_t index(int worker) const { return static_cast<std::size_t>(worker - ctx_.first()); }
+  double* bytes(int worker) const { return ctx_.state().template worker<double>(bytes_, worker).data(); }
 
-  Run<T>& run_;
+  Context<T>& ctx_;
   double sharers_, shared_;
   SampleMessages messages_;
   int channel_, bytes_;                       // handles
@@ -88,97 +88,98 @@ template <class T>
 class AdaptiveCut {
  public:
   /// share: of a tensor's coordinates that are sent, at least one. Records the steps.
-  AdaptiveCut(Run<T>& run, double delta, double share, bool has_memory) : run_(run), delta_(delta), has_memory_(has_memory), updates_(run) {
-    for (const Tensor& tensor : run.layout().tensors()) {
-      if (tensor.offset >= run.exchanged()) break;
+  AdaptiveCut(Context<T>& ctx, double delta, double share, bool has_memory)
+      : ctx_(ctx), delta_(delta), has_memory_(has_memory), updates_(ctx) {
+    for (const Tensor& tensor : ctx.layout().tensors()) {
+      if (tensor.offset >= ctx.exchanged()) break;
       const bool is_whole = tensor.kind == TensorKind::running_statistic;
       const auto k = std::max<int64_t>(1, static_cast<int64_t>(share * static_cast<double>(tensor.length)));
       parts_.push_back({tensor.offset, tensor.length, is_whole ? tensor.length : k, is_whole});
     }
-    run.record("steps_cut", "steps so far in which the largest coordinates alone were sent", [this](int i) { return of(i)[1]; });
+    ctx.record("steps_cut", "steps so far in which the largest coordinates alone were sent", [this](int i) { return of(i)[1]; });
   }
 
-  /// Null in a step that cuts nothing; otherwise sum_i weight[i] gradient(i), run.exchanged() elements of run.gradient().
+  /// Null in a step that cuts nothing; otherwise sum_i weight[i] gradient(i), ctx.exchanged() elements of ctx.gradient().
   const T* sum_of(const Vectors<T>& gradient, const std::vector<double>& weight) {
-    T* const sum = run_.gradient();  // and until then zero
-    run_.memory().zero(sum, run_.layout().size() * static_cast<int64_t>(sizeof(T)));
+    T* const sum = ctx_.gradient();  // and until then zero
+    ctx_.memory().zero(sum, ctx_.layout().size() * static_cast<int64_t>(sizeof(T)));
     std::vector<int64_t> votes;
-    run_.for_each_worker([&](int i) {
-      const double w = weight[static_cast<std::size_t>(i)], own = w * run_.distance(gradient(i), sum);
-      run_.combine_exchanged({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, rest_(i)}}, rest_(i));
-      const double whole = run_.distance(rest_(i), sum);
+    ctx_.for_each_worker([&](int i) {
+      const double w = weight[static_cast<std::size_t>(i)], own = w * ctx_.distance(gradient(i), sum);
+      ctx_.combine_exchanged({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, rest_(i)}}, rest_(i));
+      const double whole = ctx_.distance(rest_(i), sum);
       updates_.take_largest(i, parts_, rest_(i));
-      const double left = run_.distance(rest_(i), sum), top = std::sqrt(std::max(0.0, whole * whole - left * left));
+      const double left = ctx_.distance(rest_(i), sum), top = std::sqrt(std::max(0.0, whole * whole - left * left));
       const double loss = own == 0 ? 0 : has_memory_ ? std::fabs(own - top) / own : left * left / (whole * whole);
       double& mean = of(i)[0];
-      mean = run_.step() == 0 ? loss : 0.9 * mean + 0.1 * loss;
+      mean = ctx_.step() == 0 ? loss : 0.9 * mean + 0.1 * loss;
       votes.push_back(mean <= delta_);
     });
     int64_t yes = 0;
-    for (const int64_t vote : run_.all_gather(votes)) yes += vote;
-    if (yes < run_.workers() / 2) return nullptr;
-    run_.for_each_worker([&](int i) { ++of(i)[1]; });
+    for (const int64_t vote : ctx_.all_gather(votes)) yes += vote;
+    if (yes < ctx_.workers() / 2) return nullptr;
+    ctx_.for_each_worker([&](int i) { ++of(i)[1]; });
     updates_.exchange();
-    updates_.add(run_.first(), /*with_own=*/true, [&](int64_t) { return parts_; }, sum);
+    updates_.add(ctx_.first(), /*with_own=*/true, [&](int64_t) { return parts_; }, sum);
     return sum;
   }
 
  private:
-  double* of(int worker) const { return run_.state().template worker<double>(record_, worker).data(); }  // moving mean, steps cut
+  double* of(int worker) const { return ctx_.state().template worker<double>(record_, worker).data(); }  // moving mean, steps cut
 
-  Run<T>& run_;
+  Context<T>& ctx_;
   double delta_;
   bool has_memory_;
   SparseUpdates<T> updates_;
   std::vector<SparsePart> parts_;
-  Vectors<T> rest_ = run_.vectors("cut_off");
-  int record_ = run_.state().declare_worker("adaptive_cut", ScalarType::f64, 2, Location::host);
+  Vectors<T> rest_ = ctx_.vectors("cut_off");
+  int record_ = ctx_.state().declare_worker("adaptive_cut", ScalarType::f64, 2, Location::host);
 };
 
 template <class T>
 struct Scadles : Algorithm {
-  explicit Scadles(Run<T>& r) : run(r) {
-    const Parameters& p = run.parameters();
-    if (p.number("sharers") > 0) injection.emplace(run, p.number("sharers"), p.number("shared"), std::max(kMost, run.hyper().batch));
-    if (p.number("delta") > 0) cut.emplace(run, p.number("delta"), p.number("share"), p.word("form") == "code");
+  explicit Scadles(Context<T>& c) : ctx(c) {
+    const Parameters& p = ctx.parameters();
+    if (p.number("sharers") > 0) injection.emplace(ctx, p.number("sharers"), p.number("shared"), std::max(kMost, ctx.hyper().batch));
+    if (p.number("delta") > 0) cut.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
   }
-  Run<T>& run;
+  Context<T>& ctx;
   static constexpr int64_t kLeast = 8, kMost = 1024;  // samples of a batch
-  LocalStep<T> local{run};
-  MeanOfAll<T> mean{run};
+  LocalStep<T> local{ctx};
+  MeanOfAll<T> mean{ctx};
   std::optional<Injection<T>> injection;
   std::optional<AdaptiveCut<T>> cut;
-  Vectors<T> gradient = run.vectors("gradient", Keep::scratch);
+  Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
     std::vector<Batch> batches;
     std::vector<int64_t> sizes;
-    run.for_each_worker([&](int i) {
-      batches.push_back(run.draw(i, size_of_batch(i)));
+    ctx.for_each_worker([&](int i) {
+      batches.push_back(ctx.draw(i, size_of_batch(i)));
       sizes.push_back(batches.back().count);
-      if (run.feed().streams() && run.parameters().word("buffer") == "truncated") run.feed().streams()->empty(i);
+      if (ctx.feed().streams() && ctx.parameters().word("buffer") == "truncated") ctx.feed().streams()->empty(i);
     });
     if (injection) batches = injection->add_to(batches);
-    run.for_each_worker([&](int i) { run.train_on(batches[static_cast<std::size_t>(i - run.first())], i, run.x(i), gradient(i)); });
+    ctx.for_each_worker([&](int i) { ctx.train_on(batches[static_cast<std::size_t>(i - ctx.first())], i, ctx.x(i), gradient(i)); });
 
     std::vector<double> weight;
     double total = 0;
-    for (const int64_t size : run.all_gather(sizes)) weight.push_back(static_cast<double>(size)), total += weight.back();
+    for (const int64_t size : ctx.all_gather(sizes)) weight.push_back(static_cast<double>(size)), total += weight.back();
     for (double& w : weight) w /= total;
     const T* average = cut ? cut->sum_of(gradient, weight) : nullptr;
     if (!average) average = mean.of(gradient, weight);
-    sgd::Options optimizer = run.optimizer();
-    optimizer.lr *= std::min(run.parameters().number("cap"), total / static_cast<double>(run.workers() * run.hyper().batch));
-    run.for_each_worker([&](int i) {
-      run.copy(average, gradient(i), run.exchanged());  // behind it: the worker's own batch statistics
-      run.step_of(optimizer, run.x(i), gradient(i), run.x(i), {local.momentum(i)}, {local.second_moment(i)});
+    sgd::Options optimizer = ctx.optimizer();
+    optimizer.lr *= std::min(ctx.parameters().number("cap"), total / static_cast<double>(ctx.workers() * ctx.hyper().batch));
+    ctx.for_each_worker([&](int i) {
+      ctx.copy(average, gradient(i), ctx.exchanged());  // behind it: the worker's own batch statistics
+      ctx.step_of(optimizer, ctx.x(i), gradient(i), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
     });
   }
 
   int64_t size_of_batch(int i) {
-    const Streams* const streams = run.feed().streams();
-    if (!streams) return run.hyper().batch;
-    return std::clamp<int64_t>(run.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kLeast,
+    const Streams* const streams = ctx.feed().streams();
+    if (!streams) return ctx.hyper().batch;
+    return std::clamp<int64_t>(ctx.parameters().word("batch") == "arrived" ? streams->buffered(i) : std::llround(streams->rate(i)), kLeast,
                                kMost);
   }
 };

@@ -13,30 +13,30 @@ namespace skewbench::train {
 
 template <class T>
 struct Sgp : Algorithm {
-  explicit Sgp(Run<T>& r) : run(r) {
-    run.for_each_worker([&](int i) { *w(i) = 1; });
+  explicit Sgp(Context<T>& c) : ctx(c) {
+    ctx.for_each_worker([&](int i) { *w(i) = 1; });
   }
-  Run<T>& run;
-  LocalStep<T> local{run};
-  GossipAverage<T> push{run, topology::push_weights(run.exchange().topology())};
-  Vectors<T> y = run.vectors("numerator", Keep::scratch);
-  const int w_handle = run.state().declare_worker("push_weight", ScalarType::f64, 1, Location::host);
-  const int64_t exchanges = run.parameters().count("exchanges");
-  const bool as_published = run.parameters().word("offsets") == "published";
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+  GossipAverage<T> push{ctx, topology::push_weights(ctx.exchange().topology())};
+  Vectors<T> y = ctx.vectors("numerator", Keep::scratch);
+  const int w_handle = ctx.state().declare_worker("push_weight", ScalarType::f64, 1, Location::host);
+  const int64_t exchanges = ctx.parameters().count("exchanges");
+  const bool as_published = ctx.parameters().word("offsets") == "published";
 
-  double* w(int i) { return run.state().template worker<double>(w_handle, i).data(); }
+  double* w(int i) { return ctx.state().template worker<double>(w_handle, i).data(); }
 
   void step() override {
     for (int64_t k = 0; k < exchanges; ++k) {
-      const int64_t phase = as_published ? run.step() * (exchanges + k) : run.step() * exchanges + k;
+      const int64_t phase = as_published ? ctx.step() * (exchanges + k) : ctx.step() * exchanges + k;
       const auto prepare = [&](int i) {
-        if (k > 0) return run.copy(run.x(i), y(i), run.exchanged());
+        if (k > 0) return ctx.copy(ctx.x(i), y(i), ctx.exchanged());
         local.take(i, y(i));
-        run.combine_exchanged({{1, y(i)}, {*w(i) - 1, run.x(i)}}, y(i));
+        ctx.combine_exchanged({{1, y(i)}, {*w(i) - 1, ctx.x(i)}}, y(i));
       };
-      push.average(prepare, {{y, run.x}}, phase, [&](int i) { return w(i); });
+      push.average(prepare, {{y, ctx.x}}, phase, [&](int i) { return w(i); });
     }
-    run.for_each_worker([&](int i) { run.combine_exchanged({{1 / *w(i), run.x(i)}}, run.x(i)); });
+    ctx.for_each_worker([&](int i) { ctx.combine_exchanged({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
   }
 };
 
@@ -48,7 +48,7 @@ const Registered<Sgp> sgp{{.name = "sgp",
                                           {"offsets", "published", "intended | published",
                                            "with two exchanges on a graph that changes: the next graph each time, or the "
                                            "order that a misplaced bracket gave the published runs"}},
-                           .bears_losses = true,
+                           .tolerates_message_loss = true,
                            .has_own_weights = true}};
 
 }  // namespace skewbench::train

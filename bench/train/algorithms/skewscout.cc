@@ -20,13 +20,13 @@ template <class T>
 class TravellingModels {
  public:
   /// On a complete graph.
-  explicit TravellingModels(Run<T>& run)
-      : run_(run), channel_(run.exchange().open({.name = "traveller",
+  explicit TravellingModels(Context<T>& ctx)
+      : ctx_(ctx), channel_(ctx.exchange().open({.name = "traveller",
                                                  .addressing = exchange::Addressing::per_edge,
                                                  .element_bytes = sizeof(T),
-                                                 .bound = run.layout().size(),
+                                                 .bound = ctx.layout().size(),
                                                  .fixed_length = false})),
-        sent_(run.state().declare_worker("sent_before_travelling", ScalarType::i64, 1, Location::host)) {}
+        sent_(ctx.state().declare_worker("sent_before_travelling", ScalarType::i64, 1, Location::host)) {}
 
   struct Journey {
     double loss = 0;  ///< accuracy of x_i less that of x_(i-1) on the same training samples of worker i, as a fraction, mean over i
@@ -35,74 +35,74 @@ class TravellingModels {
   /// One journey, the same result on every rank. The `samples` of each worker are drawn apart, so that no batch notices; equal models lose
   /// exactly 0. Not for a worker alone. Where the task has no classes, the mean loss takes accuracy's place.
   Journey travel(int64_t samples) {
-    const auto sent = [&](int i) { return run_.meter().ledger.sent_by(i).payload; };
-    const auto before = [&](int i) -> int64_t& { return run_.state().template worker<int64_t>(sent_, i)[0]; };
-    const int n = run_.workers();
+    const auto sent = [&](int i) { return ctx_.meter().ledger.sent_by(i).payload; };
+    const auto before = [&](int i) -> int64_t& { return ctx_.state().template worker<int64_t>(sent_, i)[0]; };
+    const int n = ctx_.workers();
     std::vector<Journey> journeys;
-    run_.for_each_worker([&](int i) {
+    ctx_.for_each_worker([&](int i) {
       journeys.push_back({0, static_cast<double>(sent(i) - before(i))});
       for (int to = 0; to < n; ++to)
-        if (to != i) run_.exchange().post(channel_, i, to, {run_.x(i), to == (i + 1) % n ? run_.layout().size() : 0});
+        if (to != i) ctx_.exchange().post(channel_, i, to, {ctx_.x(i), to == (i + 1) % n ? ctx_.layout().size() : 0});
     });
-    run_.exchange().run(run_.exchange().rounds(), {channel_});
-    run_.for_each_worker([&](int i) {
+    ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
+    ctx_.for_each_worker([&](int i) {
       const Batch& batch = draw_apart(i, samples);
-      const T* visitor = run_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
-      journeys[static_cast<std::size_t>(i - run_.first())].loss = accuracy(i, run_.x(i), batch) - accuracy(i, visitor, batch);
+      const T* visitor = ctx_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
+      journeys[static_cast<std::size_t>(i - ctx_.first())].loss = accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
     });
     Journey mean;
-    for (const Journey& of_worker : run_.all_gather(journeys)) mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
-    run_.for_each_worker([&](int i) { before(i) = sent(i); });
+    for (const Journey& of_worker : ctx_.all_gather(journeys)) mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
+    ctx_.for_each_worker([&](int i) { before(i) = sent(i); });
     return mean;
   }
 
  private:
   const Batch& draw_apart(int worker, int64_t count) {
-    Random random(run_.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(run_.step()), Purpose::travelling);
+    Random random(ctx_.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx_.step()), Purpose::travelling);
     std::vector<int64_t> numbers(static_cast<std::size_t>(count));
-    for (int64_t& number : numbers) number = static_cast<int64_t>(random.below(static_cast<uint64_t>(run_.feed().share_size(worker))));
-    return run_.feed().batch_of(worker, numbers);
+    for (int64_t& number : numbers) number = static_cast<int64_t>(random.below(static_cast<uint64_t>(ctx_.feed().share_size(worker))));
+    return ctx_.feed().batch_of(worker, numbers);
   }
 
   double accuracy(int worker, const T* model, const Batch& batch) {
-    const Evaluation result = run_.evaluate(worker, model, batch);
-    return (run_.task().has_classes() ? static_cast<double>(result.correct) : -result.loss_sum) / static_cast<double>(batch.count);
+    const Evaluation result = ctx_.evaluate(worker, model, batch);
+    return (ctx_.task().has_classes() ? static_cast<double>(result.correct) : -result.loss_sum) / static_cast<double>(batch.count);
   }
 
-  Run<T>& run_;
+  Context<T>& ctx_;
   int channel_, sent_;
 };
 
 template <class T>
 struct SkewScout : Algorithm {
-  explicit SkewScout(Run<T>& r) : run(r) {
-    theta = std::ranges::find(knob.values, run.parameters().word(knob.parameter)) - knob.values.begin();
+  explicit SkewScout(Context<T>& c) : ctx(c) {
+    theta = std::ranges::find(tunable.values, ctx.parameters().word(tunable.parameter)) - tunable.values.begin();
     std::ranges::fill(seen, kNever);
-    run.record("theta", knob.parameter + " of " + over.name, [this](int) { return number(knob.parameter); });
-    run.record("accuracy_loss", "accuracy lost on other workers' samples (fraction)", [this](int) { return loss; });
+    ctx.record("theta", tunable.parameter + " of " + over.name, [this](int) { return number(tunable.parameter); });
+    ctx.record("accuracy_loss", "accuracy lost on other workers' samples (fraction)", [this](int) { return loss; });
   }
-  Run<T>& run;
-  const AlgorithmEntry& over = find_algorithm(run.parameters().word("over")).entry;
-  const Knob& knob = over.knob;
-  const std::unique_ptr<Algorithm> algorithm = make_algorithm(over, run);
-  TravellingModels<T> models{run};
-  int64_t& theta = run.template shared_record<int64_t>("theta")[0];  // its place in the list
-  double& loss = run.template shared_record<double>("accuracy_loss")[0];
-  const std::span<double> seen = run.template shared_record<double>("objective", std::ssize(knob.values));  // J of each, when last used
+  Context<T>& ctx;
+  const AlgorithmEntry& over = find_algorithm(ctx.parameters().word("over")).entry;
+  const TunableParameter& tunable = over.tunable;
+  const std::unique_ptr<Algorithm> algorithm = make_algorithm(over, ctx);
+  TravellingModels<T> models{ctx};
+  int64_t& theta = ctx.template shared_record<int64_t>("theta")[0];  // its place in the list
+  double& loss = ctx.template shared_record<double>("accuracy_loss")[0];
+  const std::span<double> seen = ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // J of each, when last used
   static constexpr double kNever = -1;
 
   int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
 
   void step() override {
-    const int64_t period = run.parameters().count("travel");
-    if ((run.step() + 1) % period == 0 && run.workers() > 1) {
-      const auto [lost, sent] = models.travel(run.parameters().count("probe"));
-      const double whole_models = static_cast<double>(period * (run.workers() - 1) * run.exchanged() * int64_t{sizeof(T)});
+    const int64_t period = ctx.parameters().count("travel");
+    if ((ctx.step() + 1) % period == 0 && ctx.workers() > 1) {
+      const auto [lost, sent] = models.travel(ctx.parameters().count("probe"));
+      const double whole_models = static_cast<double>(period * (ctx.workers() - 1) * ctx.exchanged() * int64_t{sizeof(T)});
       loss = lost;
       seen[place(theta)] = number("loss_weight") * std::max(0.0, loss - number("bound")) + number("bytes_weight") * sent / whole_models;
       theta = chosen();
     }
-    run.turn(knob.parameter, knob.values[place(theta)]);
+    ctx.set_parameter(tunable.parameter, tunable.values[place(theta)]);
     algorithm->step();
   }
 
@@ -112,18 +112,18 @@ struct SkewScout : Algorithm {
   }
 
   int64_t chosen() const {
-    const std::string& controller = run.parameters().word("controller");
+    const std::string& controller = ctx.parameters().word("controller");
     const int64_t tighter = std::max<int64_t>(theta - 1, 0), looser = std::min<int64_t>(theta + 1, std::ssize(seen) - 1);
-    Random random(run.hyper().seed, 0, static_cast<uint32_t>(run.step()), Purpose::control);
+    Random random(ctx.hyper().seed, 0, static_cast<uint32_t>(ctx.step()), Purpose::control);
     const bool takes_looser = controller == "climb" ? promised(looser) < promised(tighter) : random.uniform() < 0.5;
     const int64_t to = controller == "none" ? theta : takes_looser ? looser : tighter;
-    const double worse = promised(to) - promised(theta), travels = static_cast<double>(run.step() + 1) / number("travel");
+    const double worse = promised(to) - promised(theta), travels = static_cast<double>(ctx.step() + 1) / number("travel");
     const double temperature = controller == "anneal" ? number("bytes_weight") / travels : 0;
     return worse < 0 || random.uniform() < std::exp(-worse / temperature) ? to : theta;
   }
 
   static std::size_t place(int64_t at) { return static_cast<std::size_t>(at); }
-  double number(const std::string& name) const { return run.parameters().number(name); }
+  double number(const std::string& name) const { return ctx.parameters().number(name); }
 };
 
 const Registered<SkewScout> skewscout{

@@ -4,7 +4,7 @@
 
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 #include "comm/exchange/mpi_test_main.h"
 #include "kernels/base/compare.h"
 
@@ -17,31 +17,31 @@ constexpr int kWorkers = 5;
 struct Case {
   explicit Case(const std::string& algorithm)
       : settings(check_options(from_case_string("train:synthetic:6x6x1,5,100,40/mlp/none/complete/n5/label:100/" + algorithm + "/seed3"))),
-        data(load_case(settings)), training(settings, data.dataset, data.partition, *exchange::test_communicator()) {}
+        data(load_case(settings)), trainer(settings, data.dataset, data.partition, *exchange::test_communicator()) {}
 
   double recorded(const std::string& name) {
-    const auto& all = training.run().recorded();
-    return std::ranges::find(all, name, &Run<float>::Recorded::name)->of(training.run().first());
+    const auto& all = trainer.context().recorded();
+    return std::ranges::find(all, name, &Context<float>::Recorded::name)->of(trainer.context().first());
   }
   /// theta in each of so many steps.
   std::vector<double> thetas(int steps) {
     std::vector<double> all;
-    for (int step = 0; step < steps; ++step) training.step(0), all.push_back(recorded("theta"));
+    for (int step = 0; step < steps; ++step) trainer.step(0), all.push_back(recorded("theta"));
     return all;
   }
-  int64_t sent() { return training.run().meter().ledger.sent_by(training.run().first()).payload; }
+  int64_t sent() { return trainer.context().meter().ledger.sent_by(trainer.context().first()).payload; }
 
   Settings settings;
   CaseData data;
-  Training<float> training;
+  Trainer<float> trainer;
 };
 
 /// Models to the next worker, then two numbers of each worker to all others.
-int64_t bytes_of_journeys(Case& of, int64_t count) { return count * (4 * of.training.run().layout().size() + (kWorkers - 1) * 2 * 8); }
+int64_t bytes_of_journeys(Case& of, int64_t count) { return count * (4 * of.trainer.context().layout().size() + (kWorkers - 1) * 2 * 8); }
 
 int64_t bytes_of_an_average() {
   Case once("fedavg:every=1");
-  once.training.step(0);
+  once.trainer.step(0);
   return once.sent();
 }
 
@@ -66,12 +66,13 @@ TEST(SkewScout, TravellingChangesNothingButBytes) {
     SCOPED_TRACE(over);
     const auto [name, parameters, has_parameters] = split_argument(over);
     Case plain(over), travelling("skewscout:over=" + name + ",controller=none,travel=3," + parameters);
-    for (int step = 0; step < 12; ++step) plain.training.step(step / 5.0), travelling.training.step(step / 5.0);
+    for (int step = 0; step < 12; ++step) plain.trainer.step(step / 5.0), travelling.trainer.step(step / 5.0);
     EXPECT_EQ(travelling.sent(), plain.sent() + bytes_of_journeys(plain, 4));
     EXPECT_TRUE(name != "dgc" || travelling.recorded("accuracy_loss") == 0) << "its models are equal at every step";
-    plain.training.run().for_each_worker([&](int i) {
-      const auto size = static_cast<std::size_t>(plain.training.run().layout().size());
-      const Comparison same = compare_bits(std::span<const float>(travelling.training.run().x(i), size), {plain.training.run().x(i), size});
+    plain.trainer.context().for_each_worker([&](int i) {
+      const auto size = static_cast<std::size_t>(plain.trainer.context().layout().size());
+      const Comparison same =
+          compare_bits(std::span<const float>(travelling.trainer.context().x(i), size), {plain.trainer.context().x(i), size});
       EXPECT_TRUE(same.ok) << "worker " << i << ": " << same.summary;
     });
   }

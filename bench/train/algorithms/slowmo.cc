@@ -12,29 +12,29 @@ namespace skewbench::train {
 
 template <class T>
 struct SlowMo : Algorithm {
-  explicit SlowMo(Run<T>& r) : run(r) { run.copy(run.initial(), slow_model); }
-  Run<T>& run;
-  const int64_t every = run.parameters().count("every"), fires_at = run.parameters().word("fires") == "first" ? 0 : every - 1;
-  LocalStep<T> local{run};
-  GossipAverage<T> gossip{run};
-  MeanOfAll<T> mean{run};
-  Vectors<T> half = run.vectors("half_step", Keep::scratch);
-  T *const slow_model = run.shared_vector("slow_model"), *const slow_momentum = run.shared_vector("slow_momentum");
-  int64_t& since_average = run.template shared_record<int64_t>("steps_since_average")[0];
+  explicit SlowMo(Context<T>& c) : ctx(c) { ctx.copy(ctx.initial(), slow_model); }
+  Context<T>& ctx;
+  const int64_t every = ctx.parameters().count("every"), fires_at = ctx.parameters().word("fires") == "first" ? 0 : every - 1;
+  LocalStep<T> local{ctx};
+  GossipAverage<T> gossip{ctx};
+  MeanOfAll<T> mean{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
+  T *const slow_model = ctx.shared_vector("slow_model"), *const slow_momentum = ctx.shared_vector("slow_momentum");
+  int64_t& since_average = ctx.template shared_record<int64_t>("steps_since_average")[0];
 
   int64_t steps_since_average() const override { return since_average; }
 
   void step() override {
     ++since_average;
-    gossip.average([&](int i) { local.take(i, half(i)); }, {{half, run.x}});
-    if (run.step() % every != fires_at || run.lr() == 0) return;  // a rate of 0 has moved nothing, and nothing can be divided by it
+    gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
+    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;  // a rate of 0 has moved nothing, and nothing can be divided by it
     since_average = 0;
-    using Times = typename Run<T>::Times;
-    T* moved = run.gradient();
-    run.combine({{1, slow_model}, {-1, mean.of(run.x)}}, moved);  // rounded once
-    run.combine({{run.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}}, slow_momentum);
-    run.combine({{1, slow_model}, {-run.parameters().number("slow_rate"), slow_momentum, Times::rate}}, slow_model);
-    run.for_each_worker([&](int i) { run.combine({{1, slow_model}}, run.x(i)); });
+    using Times = typename Context<T>::Times;
+    T* moved = ctx.gradient();
+    ctx.combine({{1, slow_model}, {-1, mean.of(ctx.x)}}, moved);  // rounded once
+    ctx.combine({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}}, slow_momentum);
+    ctx.combine({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::rate}}, slow_model);
+    ctx.for_each_worker([&](int i) { ctx.combine({{1, slow_model}}, ctx.x(i)); });
   }
 };
 

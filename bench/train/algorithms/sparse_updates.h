@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/run.h"
+#include "bench/train/context.h"
 #include "kernels/device/queue.h"
 #include "kernels/quantize/sparse.h"
 
@@ -27,23 +27,23 @@ template <class T>
 class SparseUpdates {
  public:
   /// Over what the run exchanges. On a complete graph.
-  explicit SparseUpdates(Run<T>& run)
-      : run_(run), memory_(run.memory()), indices_(memory_, run.exchanged()), found_(memory_, 1), ignored_(memory_, run.exchanged()),
-        messages_(static_cast<std::size_t>(run.last() - run.first())) {
+  explicit SparseUpdates(Context<T>& ctx)
+      : ctx_(ctx), memory_(ctx.memory()), indices_(memory_, ctx.exchanged()), found_(memory_, 1), ignored_(memory_, ctx.exchanged()),
+        messages_(static_cast<std::size_t>(ctx.last() - ctx.first())) {
     for (Message& message : messages_) message.data = Buffer<T>(memory_);
     channel_ =
-        run.exchange().open({.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * run.exchanged(), .fixed_length = false});
+        ctx.exchange().open({.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
   /// out = base + share (to - from) over what is exchanged. Running statistics among it count 1/n whatever the share: a sum over workers
   /// could make a variance negative.
   void accumulate(double share, const T* from, const T* to, const T* base, T* out) {
-    const int64_t begin = run_.layout().statistics_begin();
+    const int64_t begin = ctx_.layout().statistics_begin();
     const auto sum = [&](int64_t at, int64_t count, T weight) {  // in this order the difference of two near vectors is not rounded
       mix({{to + at, 1, weight}, {from + at, 1, -weight}, {base + at, 1, 1}}, count, out + at);
     };
     sum(0, begin, static_cast<T>(share));
-    if (run_.exchanged() > begin) sum(begin, run_.exchanged() - begin, T{1} / static_cast<T>(run_.workers()));
+    if (ctx_.exchanged() > begin) sum(begin, ctx_.exchanged() - begin, T{1} / static_cast<T>(ctx_.workers()));
   }
 
   /// Makes the next message of `worker` of the largest coordinates of each part (kernels/quantize/sparse.h; doubles are compared as
@@ -67,16 +67,16 @@ class SparseUpdates {
   /// Makes it of the coordinates where v is more than `threshold` of w (kernels/quantize/sparse.h); where these are half of all
   /// parameters, of the whole vector, which is then no longer.
   void take_significant(int worker, double threshold, const T* w, T* v) {
-    const int64_t count = run_.exchanged();
+    const int64_t count = ctx_.exchanged();
     int64_t found = 0;
     run(quantize::Significant<T>{{count, threshold}, v, w, indices_.data(), found_.data()});
     memory_.download(&found, found_.data(), sizeof found);
-    take(worker, {significant_part(2 * found >= run_.layout().parameters() ? count : elements(found, found))}, v);
+    take(worker, {significant_part(2 * found >= ctx_.layout().parameters() ? count : elements(found, found))}, v);
   }
 
   /// What a message of this length has in take_significant().
   SparsePart significant_part(int64_t length) const {
-    const int64_t count = run_.exchanged(), size = sizeof(T);
+    const int64_t count = ctx_.exchanged(), size = sizeof(T);
     return length == count ? SparsePart{0, count, count, true} : SparsePart{0, count, length * size / (size + 4)};
   }
 
@@ -89,18 +89,18 @@ class SparseUpdates {
   }
 
   void exchange() {
-    run_.for_each_worker([&](int i) { run_.exchange().post(channel_, i, {of(i).data.data(), of(i).length}); });
-    run_.exchange().run(run_.exchange().rounds(), {channel_});
+    ctx_.for_each_worker([&](int i) { ctx_.exchange().post(channel_, i, {of(i).data.data(), of(i).length}); });
+    ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
   }
 
   /// out += the messages of all workers by ascending id, that of `to` only if `with_own`. parts_of(length) -> std::vector<SparsePart>
   template <class PartsOf>
   void add(int to, bool with_own, PartsOf parts_of, T* out) {
-    for (int from = 0; from < run_.workers(); ++from) {
+    for (int from = 0; from < ctx_.workers(); ++from) {
       if (from == to && !with_own) continue;
       const exchange::Slice slice =
-          from == to ? exchange::Slice{of(to).data.data(), of(to).length} : run_.exchange().received(channel_, from, to);
-      REQUIRE(!slice.lost(), "{} has no rule for lost messages, and worker {} lost the one of worker {}", run_.parameters().spelling(), to,
+          from == to ? exchange::Slice{of(to).data.data(), of(to).length} : ctx_.exchange().received(channel_, from, to);
+      REQUIRE(!slice.lost(), "{} has no rule for lost messages, and worker {} lost the one of worker {}", ctx_.parameters().spelling(), to,
               from);
       walk(parts_of(slice.count), slice.as<T>(), [&](const SparsePart& part, const T* values, const int32_t* indices) {
         T* const at = out + part.offset;
@@ -124,7 +124,7 @@ class SparseUpdates {
   void mix(std::initializer_list<mix::Input<T>> inputs, int64_t count, T* out) {
     mix::mix<T>(memory_, std::span(inputs.begin(), inputs.size()), count, out, 1);
   }
-  Message& of(int worker) { return messages_[static_cast<std::size_t>(worker - run_.first())]; }
+  Message& of(int worker) { return messages_[static_cast<std::size_t>(worker - ctx_.first())]; }
 
   /// The length of a message, in elements.
   static int64_t elements(int64_t values, int64_t indices) { return values + (4 * indices + int64_t{sizeof(T)} - 1) / int64_t{sizeof(T)}; }
@@ -153,19 +153,19 @@ class SparseUpdates {
     Message& message = of(worker);
     message.length = elements(values, indices);
     if (message.data.size() < message.length)
-      message.data.at_least(std::min(2 * run_.exchanged(), message.length * 5 / 4));  // it grows seldom
+      message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // it grows seldom
     T* const data = message.data.data();
     memory_.copy(data + values, indices_.data(), 4 * indices);
     walk(parts, data, [&](const SparsePart& part, const T* at, const int32_t* chosen) {
       T* const out = data + (at - data);
       if (chosen) return take_out(part, chosen, v, out);
-      run_.copy(v + part.offset, out, part.count);
+      ctx_.copy(v + part.offset, out, part.count);
       memory_.zero(v + part.offset, part.count * static_cast<int64_t>(sizeof(T)));
     });
     message.parts = std::move(parts);
   }
 
-  Run<T>& run_;
+  Context<T>& ctx_;
   Memory memory_;
   Buffer<int32_t> indices_;  // chosen for the message that is being made
   Buffer<int64_t> found_;

@@ -17,20 +17,20 @@ namespace skewbench::train {
 
 template <class T>
 struct SplitNN : Algorithm {
-  explicit SplitNN(Run<T>& r) : run(r) {
+  explicit SplitNN(Context<T>& c) : ctx(c) {
     const auto also = [this](const char* name, int64_t count, std::function<T*(int)> of) {
       if (count > 0) handed_over.push_back({open(name, count), count, std::move(of)});
     };
-    const int64_t statistics = run.layout().statistics_begin();
-    also("first_layers", cut.parameters, run.x);
-    also("first_statistics", cut.statistics - statistics, [=, this](int i) { return run.x(i) + statistics; });
-    if (local.momentum(run.first())) also("first_momentum", cut.parameters, [this](int i) { return local.momentum(i); });
-    if (local.second_moment(run.first())) also("first_second_moment", cut.parameters, [this](int i) { return local.second_moment(i); });
-    run.complete_models = [this] {
-      std::vector<double> of_server(static_cast<std::size_t>(run.workers()));
+    const int64_t statistics = ctx.layout().statistics_begin();
+    also("first_layers", cut.parameters, ctx.x);
+    also("first_statistics", cut.statistics - statistics, [=, this](int i) { return ctx.x(i) + statistics; });
+    if (local.momentum(ctx.first())) also("first_momentum", cut.parameters, [this](int i) { return local.momentum(i); });
+    if (local.second_moment(ctx.first())) also("first_second_moment", cut.parameters, [this](int i) { return local.second_moment(i); });
+    ctx.complete_models = [this] {
+      std::vector<double> of_server(static_cast<std::size_t>(ctx.workers()));
       of_server[0] = 1;
-      const T* const whole = server.combine(of_server, run.x);
-      run.for_each_worker([&](int i) { run.copy(whole, run.x(i)); });
+      const T* const whole = server.combine(of_server, ctx.x);
+      ctx.for_each_worker([&](int i) { ctx.copy(whole, ctx.x(i)); });
     };
   }
 
@@ -40,7 +40,7 @@ struct SplitNN : Algorithm {
     return *network;
   }
   int open(const char* name, int64_t bound, int64_t element_bytes = sizeof(T), Location location = Location::compute) {
-    return run.exchange().open({.name = name,
+    return ctx.exchange().open({.name = name,
                                 .addressing = exchange::Addressing::per_edge,
                                 .element_bytes = element_bytes,
                                 .bound = bound,
@@ -48,13 +48,13 @@ struct SplitNN : Algorithm {
                                 .location = location});
   }
 
-  Run<T>& run;
-  BasicNetwork<T>& network = network_of(run.task());
-  const Architecture::Cut cut = network.architecture().cut(run.parameters().count("layers"));
-  const int64_t batch = run.hyper().batch, crossing = batch * network.architecture().shape(cut.layers).size();
-  LocalStep<T> local{run};
+  Context<T>& ctx;
+  BasicNetwork<T>& network = network_of(ctx.task());
+  const Architecture::Cut cut = network.architecture().cut(ctx.parameters().count("layers"));
+  const int64_t batch = ctx.hyper().batch, crossing = batch * network.architecture().shape(cut.layers).size();
+  LocalStep<T> local{ctx};
   exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-  all_reduce::AllReduce<T> server{run.exchange().transport(), run.exchange().placement(), uncounted, run.layout().size()};
+  all_reduce::AllReduce<T> server{ctx.exchange().transport(), ctx.exchange().placement(), uncounted, ctx.layout().size()};
   const int activations = open("activations", crossing), labels = open("labels", batch, sizeof(int32_t), Location::host);
   struct Part {
     int channel;
@@ -64,7 +64,7 @@ struct SplitNN : Algorithm {
   std::vector<Part> handed_over;
 
   void step() override {
-    for (int j = 0; j < run.workers(); ++j) {
+    for (int j = 0; j < ctx.workers(); ++j) {
       if (j > 0) hand_over(0, j);
       take_turn(j);
       if (j > 0) hand_over(j, 0);
@@ -74,15 +74,15 @@ struct SplitNN : Algorithm {
   void take_turn(int j) {
     const bool is_worker = is_here(j), is_server = is_here(0);
     const double work = static_cast<double>(batch);
-    const int64_t before = run.step() * batch;  // samples of j, for what layers draw by chance
+    const int64_t before = ctx.step() * batch;  // samples of j, for what layers draw by chance
     const T* h = nullptr;
     const int32_t* of_samples = nullptr;
     if (is_worker) {
-      const Batch& own = run.draw(j);
+      const Batch& own = ctx.draw(j);
       of_samples = own.labels;
-      h = run.compute(j, work * cut.work / 3, [&] {
+      h = ctx.compute(j, work * cut.work / 3, [&] {
         return network.forward_to(
-            cut.layers, run.x(j),
+            cut.layers, ctx.x(j),
             {batch, reinterpret_cast<const uint8_t*>(own.samples), own.labels, nullptr, own.changes, own.change, j, before});
       });
     }
@@ -92,30 +92,30 @@ struct SplitNN : Algorithm {
       if (j > 0) h = heard<T>(activations, j, 0), of_samples = heard<int32_t>(labels, j, 0);
       clear_gradient();
       double loss = 0;
-      dh = run.compute(0, work * (1 - cut.work), [&] {
-        const T* const back = network.learn_from(cut.layers, run.x(0), h, {batch, nullptr, of_samples, nullptr, nullptr, {}, j, before},
-                                                 run.gradient(), loss);
+      dh = ctx.compute(0, work * (1 - cut.work), [&] {
+        const T* const back = network.learn_from(cut.layers, ctx.x(0), h, {batch, nullptr, of_samples, nullptr, nullptr, {}, j, before},
+                                                 ctx.gradient(), loss);
         network.settle();
         return back;
       });
-      run.record_loss(0, loss);
+      ctx.record_loss(0, loss);
       if (j > 0) update(0, j);
     }
     tell(0, j, {{activations, crossing, dh}});
     if (!is_worker) return;
     if (j > 0) dh = heard<T>(activations, 0, j), clear_gradient();
-    run.compute(j, work * cut.work * 2 / 3, [&] { network.backward_from(cut.layers, dh, batch, run.gradient()); });
+    ctx.compute(j, work * cut.work * 2 / 3, [&] { network.backward_from(cut.layers, dh, batch, ctx.gradient()); });
     update(j, j);
   }
 
-  bool is_here(int worker) const { return run.exchange().placement().hosts(worker); }
-  void clear_gradient() { run.memory().zero(run.gradient(), run.layout().size() * static_cast<int64_t>(sizeof(T))); }
+  bool is_here(int worker) const { return ctx.exchange().placement().hosts(worker); }
+  void clear_gradient() { ctx.memory().zero(ctx.gradient(), ctx.layout().size() * static_cast<int64_t>(sizeof(T))); }
 
   /// The optimiser's step of the layers that worker i has; of the others nobody reads what becomes of them.
   void update(int i, int turn) {
-    sgd::Options optimizer = run.optimizer();
-    optimizer.correct_moments(run.step() * run.workers() + turn);
-    run.step_of(optimizer, run.x(i), run.gradient(), run.x(i), {local.momentum(i)}, {local.second_moment(i)});
+    sgd::Options optimizer = ctx.optimizer();
+    optimizer.correct_moments(ctx.step() * ctx.workers() + turn);
+    ctx.step_of(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
   }
 
   /// The first layers, and what belongs to them.
@@ -124,7 +124,7 @@ struct SplitNN : Algorithm {
     for (const auto& [channel, count, of] : handed_over) messages.push_back({channel, count, is_here(from) ? of(from) : nullptr});
     tell(from, to, messages);
     if (!is_here(to)) return;
-    for (const auto& [channel, count, of] : handed_over) run.copy(heard<T>(channel, from, to), of(to), count);
+    for (const auto& [channel, count, of] : handed_over) ctx.copy(heard<T>(channel, from, to), of(to), count);
   }
 
   struct Message {
@@ -138,16 +138,16 @@ struct SplitNN : Algorithm {
     std::vector<int> channels;
     for (const auto& [channel, count, data] : messages) {
       channels.push_back(channel);
-      for (const topology::Edge& edge : run.exchange().topology().graph(0).edges()) {
+      for (const topology::Edge& edge : ctx.exchange().topology().graph(0).edges()) {
         const bool is_it = edge.from == from && edge.to == to;
-        if (is_here(edge.from)) run.exchange().post(channel, edge.from, edge.to, {is_it ? data : run.initial(), is_it ? count : 0});
+        if (is_here(edge.from)) ctx.exchange().post(channel, edge.from, edge.to, {is_it ? data : ctx.initial(), is_it ? count : 0});
       }
     }
-    run.exchange().run(/*phase=*/0, channels);
+    ctx.exchange().run(/*phase=*/0, channels);
   }
   template <class Element>
   const Element* heard(int channel, int from, int to) const {
-    return run.exchange().received(channel, from, to).template as<Element>();
+    return ctx.exchange().received(channel, from, to).template as<Element>();
   }
 };
 

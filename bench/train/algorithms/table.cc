@@ -24,7 +24,7 @@ const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string&
   const std::size_t at = text.find(start), begin = at + start.size();
   const std::string name = at == text.npos ? over->standard : text.substr(begin, text.find(',', begin) - begin);
   const auto below = std::ranges::find(table(), name, &AlgorithmEntry::name);
-  return below == table().end() || below->knob.values.empty() ? nullptr : &*below;
+  return below == table().end() || below->tunable.values.empty() ? nullptr : &*below;
 }
 
 }  // namespace
@@ -32,12 +32,12 @@ const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string&
 void register_algorithm(AlgorithmEntry entry) {
   auto& entries = table();
   entries.insert(std::ranges::upper_bound(entries, entry.name, {}, &AlgorithmEntry::name), std::move(entry));
-  std::vector<std::string> with_knob;
+  std::vector<std::string> tunable;
   for (const AlgorithmEntry& other : entries)
-    if (!other.knob.values.empty()) with_knob.push_back(other.name);
+    if (!other.tunable.values.empty()) tunable.push_back(other.name);
   for (AlgorithmEntry& other : entries)  // they register in any order
     for (Parameter& parameter : other.parameters)
-      if (parameter.name == kOver) parameter.range = fmt::format("{}", fmt::join(with_knob, " | "));
+      if (parameter.name == kOver) parameter.range = fmt::format("{}", fmt::join(tunable, " | "));
 }
 
 const std::vector<AlgorithmEntry>& algorithm_table() { return table(); }
@@ -51,7 +51,7 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
     const AlgorithmEntry* below = find_below(entry, typed.argument);
     std::vector<Parameter> parameters = entry.parameters;
     for (Parameter parameter : below ? below->parameters : std::vector<Parameter>()) {
-      if (parameter.name == below->knob.parameter) parameter.range = fmt::format("{}", fmt::join(below->knob.values, " | "));
+      if (parameter.name == below->tunable.parameter) parameter.range = fmt::format("{}", fmt::join(below->tunable.values, " | "));
       parameters.push_back(std::move(parameter));
     }
     return {entry, Parameters(entry.name, parameters, typed.argument), below};

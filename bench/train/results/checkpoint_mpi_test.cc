@@ -65,20 +65,20 @@ TEST_F(CheckpointTest, EveryAlgorithmGoesOnToTheSameBitsOnAnotherNumberOfRanks) 
     for (const auto& [algorithm, options] : cases) {
       const Settings settings = check_options(from_case_string(
           fmt::format("train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
-                      entry.tested_on, kWorkers, algorithm, options, entry.bears_losses ? "/drop=0.2" : "")));
+                      entry.tested_on, kWorkers, algorithm, options, entry.tolerates_message_loss ? "/drop=0.2" : "")));
       SCOPED_TRACE(settings.case_string);
       const CaseData data = load_case(settings);
       for (const auto& [from, to] : {std::pair(&world_, &alone_), std::pair(&alone_, &world_)}) {
-        Training<float> first(settings, data.dataset, data.partition, *from), second(settings, data.dataset, data.partition, *to);
+        Trainer<float> first(settings, data.dataset, data.partition, *from), second(settings, data.dataset, data.partition, *to);
         for (int step = 0; step < 5; ++step) first.step(step / 4.0);
         if (from == &world_ || world_.rank() == 0) {
-          EXPECT_EQ(checkpoints(*from).write(first.run().state(), past_at(5)), "");
+          EXPECT_EQ(checkpoints(*from).write(first.context().state(), past_at(5)), "");
         }
         wait();
-        EXPECT_EQ(checkpoints(*to).read(second.run().state(), {}).costs.step, 5);
+        EXPECT_EQ(checkpoints(*to).read(second.context().state(), {}).costs.step, 5);
         for (int step = 5; step < 9; ++step) first.step(step / 4.0), second.step(step / 4.0);
 
-        auto &one = first.run(), &other = second.run();
+        auto &one = first.context(), &other = second.context();
         const auto one_losses = one.take_losses(), other_losses = other.take_losses();
         const auto size = static_cast<std::size_t>(one.layout().size());
         for (int i = std::max(one.first(), other.first()); i < std::min(one.last(), other.last()); ++i) {

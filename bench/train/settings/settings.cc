@@ -240,8 +240,9 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
           settings.holdout);
   settings.drop = options.number("drop");
   REQUIRE(settings.drop >= 0 && settings.drop < 1, "--drop must be in [0, 1), not {}", options.text("drop"));
-  REQUIRE(settings.drop == 0 || algorithm.entry.bears_losses, "--drop {}: {} and its source have no rule for lost messages; {} have one",
-          options.text("drop"), algorithm.entry.name, algorithms_with(&AlgorithmEntry::bears_losses));
+  REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
+          "--drop {}: {} and its source have no rule for lost messages; {} have one", options.text("drop"), algorithm.entry.name,
+          algorithms_with(&AlgorithmEntry::tolerates_message_loss));
   const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
     return SpreadValues(std::string("--") + name, options.text(name), limits, workers, settings.hyper.seed, purpose);
   };

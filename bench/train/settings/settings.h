@@ -4,8 +4,8 @@
 #include <map>
 #include <string>
 
+#include "bench/train/context.h"
 #include "bench/train/models/architecture.h"
-#include "bench/train/run.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
 #include "comm/topology/topology.h"

@@ -9,7 +9,7 @@
 #include "bench/train/evaluation.h"
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 
 namespace skewbench::train {
 namespace {
@@ -28,24 +28,24 @@ double peak_resident_bytes() {
 }  // namespace
 
 bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes, const exchange::Communicator& communicator) {
-  Training<float> training(settings, data.dataset, data.partition, communicator);
-  Run<float>& run = training.run();
-  Evaluator<float> evaluator(run, data.dataset, settings.eval_samples, settings.eval_workers);
-  for (int step = 0; step < kSteps; ++step) training.step(0);
+  Trainer<float> trainer(settings, data.dataset, data.partition, communicator);
+  Context<float>& ctx = trainer.context();
+  Evaluator<float> evaluator(ctx, data.dataset, settings.eval_samples, settings.eval_workers);
+  for (int step = 0; step < kSteps; ++step) trainer.step(0);
   const EvaluationNumbers numbers = evaluator.evaluate(/*full=*/false);
 
   enum { kPeak, kState, kBuffers, kSamples, kFaults, kCount };
   std::array<double, kCount> sums{};
   sums[kPeak] = peak_resident_bytes();
-  sums[kState] = static_cast<double>(run.state().bytes());
-  sums[kBuffers] = static_cast<double>(run.exchange().buffer_bytes());
+  sums[kState] = static_cast<double>(ctx.state().bytes());
+  sums[kBuffers] = static_cast<double>(ctx.exchange().buffer_bytes());
   sums[kSamples] = static_cast<double>(data.dataset.train.bytes().size() + data.dataset.test.bytes().size());
   Settings plain = settings;
   plain.hyper.plain_loops = true;  // after the peak was read: its network is not the run's
   const auto reference = make_task<float>(plain, data.dataset);
   const Verdict checked =
-      check_gradient(run.task(), *reference, run.x(run.first()), [&] { return run.draw(run.first(), kCheckedSamples); });
-  sums[kFaults] = checked == Verdict::passed && is_finite(run) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
+      check_gradient(ctx.task(), *reference, ctx.x(ctx.first()), [&] { return ctx.draw(ctx.first(), kCheckedSamples); });
+  sums[kFaults] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sums.data(), kCount, MPI_DOUBLE, MPI_SUM, communicator.handle()));
 
   const bool is_right = sums[kFaults] == 0;

@@ -12,7 +12,7 @@
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/network_task.h"
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 
 namespace skewbench::train {
 namespace {
@@ -60,14 +60,14 @@ Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch, const
 }
 
 // The sums that the phases are differences of, in the order of Phase; `rest` is made of what is left.
-std::array<double, kPhases> clocks(Training<float>& workers, const Network& network) {
-  const exchange::PhaseSeconds& seconds = workers.run().meter().seconds;
+std::array<double, kPhases> clocks(Trainer<float>& workers, const Network& network) {
+  const exchange::PhaseSeconds& seconds = workers.context().meter().seconds;
   const double forward = network.forward_seconds(), backward = network.backward_seconds();
   return {forward, backward, seconds.compute - forward - backward, seconds.exchange, seconds.wait, seconds.mix, 0};
 }
 
 /// From a common start to the end of the last rank.
-Measured measure(Training<float>& workers, const Network& network, int64_t steps, const exchange::Communicator& communicator) {
+Measured measure(Trainer<float>& workers, const Network& network, int64_t steps, const exchange::Communicator& communicator) {
   Measured measured;
   MPI_CALL(MPI_Barrier(communicator.handle()));
   const auto before = clocks(workers, network);
@@ -76,7 +76,7 @@ Measured measure(Training<float>& workers, const Network& network, int64_t steps
   const double own_end = now();
   const auto after = clocks(workers, network);
   MPI_CALL(MPI_Barrier(communicator.handle()));
-  const double end = now(), count = static_cast<double>(steps * workers.run().workers());
+  const double end = now(), count = static_cast<double>(steps * workers.context().workers());
   measured.step = mean_over_ranks(communicator, end - start) * communicator.size() / count;
   double claimed = 0;
   for (std::size_t phase = 0; phase < kRest; ++phase) claimed += measured.phases[phase] = after[phase] - before[phase];
@@ -143,14 +143,14 @@ bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options,
   // One task for both: other buffers at other addresses would differ by more than what is looked for.
   const std::shared_ptr<Task<float>> task = make_task<float>(settings_few, data.dataset);
   const Network& network = dynamic_cast<const NetworkTask&>(*task).network();
-  Training<float> workers_few(settings_few, data.dataset, data.partition, communicator, task);
-  Training<float> workers_many(settings_many, data.dataset, partition_many, communicator, task);
+  Trainer<float> workers_few(settings_few, data.dataset, data.partition, communicator, task);
+  Trainer<float> workers_many(settings_many, data.dataset, partition_many, communicator, task);
 
   Settings plain = settings_few;
   plain.hyper.plain_loops = true;
-  Run<float>& run = workers_few.run();
+  Context<float>& ctx = workers_few.context();
   const auto reference = make_task<float>(plain, data.dataset);
-  const Verdict checked = check_gradient(*task, *reference, run.initial(), [&] { return run.draw(run.first(), kCheckedSamples); });
+  const Verdict checked = check_gradient(*task, *reference, ctx.initial(), [&] { return ctx.draw(ctx.first(), kCheckedSamples); });
   bool is_right = on_all_ranks(communicator, checked == Verdict::passed);
   std::vector<Measured> of_few, of_many;
   std::vector<double> ratios;
@@ -170,7 +170,7 @@ bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options,
     }
   }
   const double core_share = mean_over_ranks(communicator, core.value());
-  const bool all_finite = on_all_ranks(communicator, is_finite(workers_few.run()) && is_finite(workers_many.run()));
+  const bool all_finite = on_all_ranks(communicator, is_finite(workers_few.context()) && is_finite(workers_many.context()));
   bool is_possible = true;
   if (communicator.rank() == 0) {
     const Row row(c, options, network.architecture(), peak, core_share);
@@ -198,7 +198,7 @@ bool measure_algorithms(const TrainingSpeedOptions& options, const exchange::Com
     const CaseData data = load_case(settings);
     const std::shared_ptr<Task<float>> task = make_task<float>(settings, data.dataset);
     const Network& network = dynamic_cast<const NetworkTask&>(*task).network();
-    Training<float> workers(settings, data.dataset, data.partition, communicator, task);
+    Trainer<float> workers(settings, data.dataset, data.partition, communicator, task);
     measure(workers, network, 2, communicator);  // makes the plans
     std::vector<double> own, steps;
     for (int64_t repetition = 0; repetition < options.repetitions; ++repetition) {
@@ -206,7 +206,7 @@ bool measure_algorithms(const TrainingSpeedOptions& options, const exchange::Com
       steps.push_back(1e3 * measured.step);
       own.push_back(1e3 * (measured.phases[kUpdate] + measured.phases[kMix] + measured.phases[kRest]));
     }
-    const bool is_right = on_all_ranks(communicator, is_finite(workers.run()));
+    const bool is_right = on_all_ranks(communicator, is_finite(workers.context()));
     all_right &= is_right;
     if (communicator.rank() != 0) continue;
     const double share = median(own) / median(steps);

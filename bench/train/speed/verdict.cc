@@ -33,10 +33,10 @@ Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* p
   return Verdict::incorrect;
 }
 
-bool is_finite(Run<float>& run) {
-  bool finite = !run.diverged();
-  run.for_each_worker(
-      [&](int i) { finite &= std::all_of(run.x(i), run.x(i) + run.layout().size(), [](float value) { return std::isfinite(value); }); });
+bool is_finite(Context<float>& ctx) {
+  bool finite = !ctx.diverged();
+  ctx.for_each_worker(
+      [&](int i) { finite &= std::all_of(ctx.x(i), ctx.x(i) + ctx.layout().size(), [](float value) { return std::isfinite(value); }); });
   return finite;
 }
 

@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "bench/train/run.h"
+#include "bench/train/context.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {
@@ -15,7 +15,7 @@ namespace skewbench::train {
 Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw);
 
 /// Whether every loss so far and every parameter of this rank's workers is finite. On the host.
-bool is_finite(Run<float>& run);
+bool is_finite(Context<float>& ctx);
 
 /// ">= 60 %" -> ">= 60 %: reached" or ">= 60 %: MISSED".
 std::string requirement(const std::string& what, bool is_reached);

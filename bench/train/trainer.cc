@@ -1,4 +1,4 @@
-#include "bench/train/training.h"
+#include "bench/train/trainer.h"
 
 #include "bench/train/tasks/make_task.h"
 #include "kernels/device/device.h"
@@ -28,8 +28,8 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
 }  // namespace
 
 template <class T>
-Training<T>::Training(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
-                      const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task)
+Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
+                    const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task)
     : settings_(settings), placement_(settings.workers, communicator.size(), communicator.rank()),
       queue_(open_device(settings, communicator)),
       arena_(queue_ ? nullptr : exchange::make_arena(communicator, settings.options.text("exchange"))),
@@ -44,30 +44,30 @@ Training<T>::Training(const Settings& settings, const partitions::Dataset& datas
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, placement_, settings_.speeds);
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
-  if (!dataset.told.empty()) tell_once(dataset);
+  if (!dataset.told.empty()) exchange_setup_messages(dataset);
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
                                        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
-    run_ = std::make_unique<Run<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
+    ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
     if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
-    run_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
+    ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
     if (const Streams* streams = feed_->streams()) {
-      run_->record("stream_rate", "samples that arrive in a second", [streams](int i) { return streams->rate(i); });
-      run_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
+      ctx_->record("stream_rate", "samples that arrive in a second", [streams](int i) { return streams->rate(i); });
+      ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
                    [streams](int i) { return streams->buffered(i); });
-      run_->record("stream_wait", "time for which the worker has waited for samples, in s",
+      ctx_->record("stream_wait", "time for which the worker has waited for samples, in s",
                    [streams](int i) { return streams->waited(i); });
-      run_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
+      ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
     }
-    algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *run_);
+    algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
   });
 }
 
 /// What workers tell worker 0 before training, and its answers.
 template <class T>
-void Training<T>::tell_once(const partitions::Dataset& dataset) {
+void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
   const topology::Graph& graph = settings_.topology.graph(0);
   REQUIRE(std::ssize(graph.in(0)) == settings_.workers - 1 && std::ssize(graph.out(0)) == settings_.workers - 1,
           "--dataset {}: all tell worker 0 something, and on {} they cannot; star and complete are two that let them",
@@ -91,15 +91,15 @@ void Training<T>::tell_once(const partitions::Dataset& dataset) {
 }
 
 template <class T>
-void Training<T>::step(double epoch) {
+void Trainer<T>::step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  run_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps));
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps));
   algorithm_->step();
   ++steps;
 }
 
-template class Training<float>;
-template class Training<double>;
+template class Trainer<float>;
+template class Trainer<double>;
 
 }  // namespace skewbench::train

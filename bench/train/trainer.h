@@ -10,22 +10,22 @@
 namespace skewbench::train {
 
 template <class T>
-class Training {
+class Trainer {
  public:
   /// Collective; what one rank refuses, every rank throws. Settings, data set and communicator must outlive it. `task` in place
   /// of the settings' own: for several runs that share one, and for tests.
-  Training(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
-           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
+  Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
+          const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
 
   /// The next step of every worker; `epoch` tells its learning rate.
   void step(double epoch);
 
-  Run<T>& run() { return *run_; }
+  Context<T>& context() { return *ctx_; }
   const Algorithm& algorithm() const { return *algorithm_; }
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host
 
  private:
-  void tell_once(const partitions::Dataset& dataset);
+  void exchange_setup_messages(const partitions::Dataset& dataset);
 
   const Settings& settings_;
   const exchange::Placement placement_;
@@ -37,7 +37,7 @@ class Training {
   exchange::Exchange exchange_;
   std::shared_ptr<Task<T>> task_;
   std::unique_ptr<DataFeed> feed_;
-  std::unique_ptr<Run<T>> run_;
+  std::unique_ptr<Context<T>> ctx_;
   std::unique_ptr<Algorithm> algorithm_;
 };
 

@@ -65,7 +65,7 @@ class Vectors {
 };
 
 template <class T>
-class Run {
+class Context {
   Hyperparameters hyper_;  // up here: `x` is made of them
   Task<T>& task_;
   exchange::Exchange& exchange_;
@@ -76,7 +76,7 @@ class Run {
  public:
   /// Sets every local worker's vector to the task's initial one. The references must outlive the run; task, state and
   /// exchange have their vectors in one memory.
-  Run(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
+  Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
         stepper_(memory(), layout_), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()), distance_(memory(), 1),
         loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
@@ -92,11 +92,11 @@ class Run {
       meter().seconds.compute -= exchanging - before;  // whose clock runs on
     });
   }
-  ~Run() {
+  ~Context() {
     task_.call_between_layers([] {});
   }
-  Run(const Run&) = delete;
-  Run& operator=(const Run&) = delete;
+  Context(const Context&) = delete;
+  Context& operator=(const Context&) = delete;
 
   const Vectors<T> x;  ///< the models: x(i) is the flat vector of local worker i; the layout says where each tensor lies
 
@@ -117,7 +117,7 @@ class Run {
   const Hyperparameters& hyper() const { return hyper_; }
   const Parameters& parameters() const { return hyper_.algorithm; }  ///< the algorithm's own
   /// Changes one of them, for this step and later ones: an algorithm with a knob reads it anew in each.
-  void turn(const std::string& parameter, const std::string& value) { hyper_.algorithm.turn(parameter, value); }
+  void set_parameter(const std::string& parameter, const std::string& value) { hyper_.algorithm.set(parameter, value); }
   const Layout& layout() const { return layout_; }
   Task<T>& task() { return task_; }
   exchange::Exchange& exchange() { return exchange_; }
@@ -357,45 +357,45 @@ template <class T>
 class LocalStep {
  public:
   /// Declares the moments; SGD has none if --momentum is 0.
-  explicit LocalStep(Run<T>& run) : run_(run) {
-    if (run.hyper().momentum != 0 || run.hyper().is_adam) momentum_ = run.vectors("momentum");
-    if (run.hyper().is_adam) second_moment_ = run.vectors("second_moment");
+  explicit LocalStep(Context<T>& ctx) : ctx_(ctx) {
+    if (ctx.hyper().momentum != 0 || ctx.hyper().is_adam) momentum_ = ctx.vectors("momentum");
+    if (ctx.hyper().is_adam) second_moment_ = ctx.vectors("second_moment");
   }
 
   /// out <- the step from x_i on the worker's next batch. `keep_momentum`: moments are used and stay as they were.
   void take(int worker, T* out, bool keep_momentum = false) {
-    run_.train(worker, run_.x(worker), run_.gradient());
-    update(worker, run_.gradient(), out, keep_momentum);
+    ctx_.train(worker, ctx_.x(worker), ctx_.gradient());
+    update(worker, ctx_.gradient(), out, keep_momentum);
   }
 
   /// The same with a gradient from elsewhere. out may be x_i.
   void update(int worker, const T* gradient, T* out, bool keep_momentum = false) {
-    run_.step_of(run_.optimizer(), run_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
+    ctx_.step_of(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
                  {second_moment(worker), !keep_momentum});
   }
 
   /// out <- the step from `from`, another point than x_i, with a gradient that has its weight decay already.
   void update_from(int worker, const T* from, const T* gradient, T* out) {
-    sgd::Options optimizer = run_.optimizer();
+    sgd::Options optimizer = ctx_.optimizer();
     optimizer.weight_decay = 0;
-    run_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
+    ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
   }
 
   T* momentum(int worker) { return momentum_ ? (*momentum_)(worker) : nullptr; }
   T* second_moment(int worker) { return second_moment_ ? (*second_moment_)(worker) : nullptr; }
 
  private:
-  Run<T>& run_;
+  Context<T>& ctx_;
   std::optional<Vectors<T>> momentum_, second_moment_;
 };
 
-/// gossip.average(prepare, {{half, run.x}}): prepare(i) writes half(i); then x_i <- sum_j w_ij half_j over i and its in-neighbours. Any
+/// gossip.average(prepare, {{half, ctx.x}}): prepare(i) writes half(i); then x_i <- sum_j w_ij half_j over i and its in-neighbours. Any
 /// number of vectors travel in one round. What is not exchanged (local running statistics) comes along from the source.
 template <class T>
 struct GossipAverage : gossip::Gossip<T> {
   /// Weights other than the topology's are as its graphs.
-  explicit GossipAverage(Run<T>& run, std::vector<topology::MixingMatrix> weights = {})
-      : gossip::Gossip<T>(run.exchange(), run.exchanged(), std::move(weights), run.layout().size()) {}
+  explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
+      : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {}
 };
 
 }  // namespace skewbench::train
