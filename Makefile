@@ -48,7 +48,7 @@ LOCAL_MAKE = $(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=)
 # A prefix for commands during which every campaign on this machine pauses.
 PAUSING = python3 -Bm jobs.idle
 
-RUN_TESTS = $(PYTHON) jobs/run_tests.py --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
+RUN_TESTS = $(PYTHON) -m jobs.run_tests --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
 # $(call build_tests,OPTIONS): the recipe that builds what the chosen tests need. Under -n it must not start Python.
 build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS))),,run)), \
   $(RUN_TESTS) $(1) --targets | xargs -r $(PARALLEL_MAKE),$(PARALLEL_MAKE) programs tests)
@@ -56,7 +56,7 @@ build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS)))
 ## Start
 .PHONY: run test test-slurm test-full
 run: driver ## set up, build, train a first sweep, print its table
-	$(PYTHON) jobs/sweep.py run jobs/sweeps/first.toml --build $(BUILD) $(SET_DATA); code=$$?; \
+	$(PYTHON) -m jobs.sweep run jobs/sweeps/first.toml --build $(BUILD) $(SET_DATA); code=$$?; \
 	$(PYTHON) -m analysis.report --sweep jobs/sweeps/first.toml && exit $$code
 
 test: setup ## set up, build, run all tests; ONLY=REGEX chooses some
@@ -119,11 +119,11 @@ data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH takes your copy
 SET_DATA = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 sweep: driver ## run or resume SWEEP; AGAIN=all|PATTERN reruns old results
 	$(if $(SWEEP),,$(error make sweep needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/sweep.py run $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again $(call quote,$(AGAIN)))
+	$(PYTHON) -m jobs.sweep run $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again $(call quote,$(AGAIN)))
 
 status: venv ## progress of SWEEP, here or in Slurm
 	$(if $(SWEEP),,$(error make status needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/sweep.py status $(call quote,$(SWEEP)) --build $(BUILD)
+	$(PYTHON) -m jobs.sweep status $(call quote,$(SWEEP)) --build $(BUILD)
 
 slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	$(if $(and $(SWEEP),$(CLUSTER)),,$(error make slurm needs SWEEP=jobs/sweeps/NAME.toml and CLUSTER=jobs/clusters/NAME.toml))
@@ -131,19 +131,19 @@ slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	+$(PARALLEL_MAKE) $(BUILD)/bin/train
 	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' $(call quote,$(CLUSTER))); \
 	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train
-	$(PYTHON) jobs/slurm.py $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
+	$(PYTHON) -m jobs.slurm $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
 
 tune: driver ## choose the learning rates of SWEEP
 	$(if $(SWEEP),,$(error make tune needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) jobs/tune.py $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA)
+	$(PYTHON) -m jobs.tune $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA)
 
 .PHONY: claims
 claims: driver ## test the papers' claims; CLAIM=NAME chooses one
-	$(PYTHON) jobs/claims.py $(CLAIM) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again)
+	$(PYTHON) -m jobs.claims $(CLAIM) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again)
 
 .PHONY: campaign
 campaign: driver ## run the queue; HOURS=, ITEMS=, CLUSTER=, DRY_RUN=1, CHECK=1
-	DEPS=$(call quote,$(DEPS)) exec $(PYTHON) jobs/campaign.py --build $(BUILD) $(SET_DATA) --items=$(call quote,$(ITEMS)) \
+	DEPS=$(call quote,$(DEPS)) exec $(PYTHON) -m jobs.campaign --build $(BUILD) $(SET_DATA) --items=$(call quote,$(ITEMS)) \
 	  --hours=$(call quote,$(or $(HOURS),inf)) --cluster=$(call quote,$(call absolute,$(CLUSTER))) \
 	  $(if $(PRIORITY),--priority=$(PRIORITY)) $(if $(CHECK),--check) $(if $(DRY_RUN),--dry-run)
 
@@ -178,18 +178,18 @@ compare-comm: venv ## two results of comm_bench: A=FILE.h5 B=FILE.h5
 ## Measure
 .PHONY: bench-train
 bench-train: build ## speed of whole steps, memory, start-up
-	$(PAUSING) $(PYTHON) jobs/bench_train.py --build $(BUILD) $(if $(DATA),--data '$(DATA)')
+	$(PAUSING) $(PYTHON) -m jobs.bench_train --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
 bench-pytorch: driver ## steps beside PyTorch, which it downloads; MODEL=lenet5
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
-	$(PAUSING) $(PYTHON) jobs/bench_pytorch.py --build $(BUILD) $(MODEL)
+	$(PAUSING) $(PYTHON) -m jobs.bench_pytorch --build $(BUILD) $(MODEL)
 
 .PHONY: bench-comm
 bench-comm: ## cost of exchanging with neighbours; RANKS=N, OPTIONS=
 	$(call set_up,onednn gtest benchmark fashion_mnist tools)
 	+$(LOCAL_MAKE) $(BUILD)/bin/comm_bench
-	$(PAUSING) $(PYTHON) jobs/bench_comm.py --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
+	$(PAUSING) $(PYTHON) -m jobs.bench_comm --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
 	$(PYTHON) -m analysis.comm_figure $(BUILD)/bench/comm.h5
 
 ## Develop
@@ -201,7 +201,7 @@ format: ## format C++ and CUDA sources
 
 lint: ## check the repository's rules and formatting
 	$(call set_up,all_but_python) format
-	python3 jobs/lint.py --formatter $(FORMATTER)
+	python3 -m jobs.lint --formatter $(FORMATTER)
 
 .PHONY: same-bits
 same-bits: driver ## compare ten runs with those of REVISION=HEAD, bit for bit

@@ -14,10 +14,9 @@ from pathlib import Path
 
 import numpy as np
 
-from analysis import cells, results_file
-from jobs import grid
+from analysis import result_table, results_file, sweep_file
 
-PATH = grid.ROOT / "results/campaign/runs.csv"
+PATH = sweep_file.ROOT / "results/campaign/runs.csv"
 RENAMED = PATH.with_name("renamed.toml")
 ENVIRONMENT = {"revision": "git_revision", **{key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")}}
 CURVES = {  # column: (significant digits, its value at each evaluation of a run)
@@ -40,7 +39,7 @@ def line_of(run, core_seconds=None):
     if core_seconds is None:
         core_seconds = run.rows["seconds_total"][-1] * int(run.environment["ranks"]) * int(run.environment.get("threads", 1))
     steps = run.rows["step"]
-    kept = np.isin(steps, [0, run.steps_to_optimum(cells.SUBOPTIMALITY), steps[-1]] if "lowest_loss" in run.model else steps)
+    kept = np.isin(steps, [0, run.steps_to_optimum(result_table.SUBOPTIMALITY), steps[-1]] if "lowest_loss" in run.model else steps)
     recorded = {key: values.mean(axis=1) for key, values in run.recorded.items()} | {results_file.CLOCK: run.seconds("virtual")}
     return {
         "case": run.case, **{column: run.environment.get(key, "unknown") for column, key in ENVIRONMENT.items()},
@@ -50,7 +49,7 @@ def line_of(run, core_seconds=None):
         "recorded": ";".join(f"{key}={_text(values[kept])}" for key, values in recorded.items()),
         "lowest_loss": run.model.get("lowest_loss", ""), "evaluated_workers": str(len(run.evaluated_workers)),
         "class_histogram": "" if run.class_histogram is None else ";".join(map(_text, run.class_histogram)),
-        "options": shlex.join(f"{key}={value}" for key, value in sorted(run.config.items()) if key not in cells.NOT_PART_OF_A_CASE),
+        "options": shlex.join(f"{key}={value}" for key, value in sorted(run.config.items()) if key not in result_table.NOT_PART_OF_A_CASE),
     }
 
 
@@ -73,7 +72,7 @@ def same_digits(one, other):
 
 
 def read(path=PATH):
-    """Returns all lines in the order of the file; none if there is no file. Raises grid.SweepError for a damaged line."""
+    """Returns all lines in the order of the file; none if there is no file. Raises sweep_file.SweepError for a damaged line."""
     if not Path(path).exists():
         return []
     with open(path, newline="", encoding="utf-8-sig", errors="replace") as file:
@@ -87,7 +86,7 @@ def read(path=PATH):
                 lines.append(dict(zip(COLUMNS, fields)))
                 run_of(lines[-1])
         except (ValueError, csv.Error) as error:
-            raise grid.SweepError(f"line {reader.line_num} of {grid.relative(path)} is damaged: {error}") from None
+            raise sweep_file.SweepError(f"line {reader.line_num} of {sweep_file.relative(path)} is damaged: {error}") from None
     return lines
 
 
@@ -108,7 +107,7 @@ def append(path, line):
 
 @functools.lru_cache(maxsize=None)
 def _renames():
-    return list(grid.read_toml(RENAMED).items()) if RENAMED.exists() else []
+    return list(sweep_file.read_toml(RENAMED).items()) if RENAMED.exists() else []
 
 
 def _rename(options, pair):
@@ -125,14 +124,14 @@ def renamed(options):
 
 
 def as_options(config):
-    """Returns the full configuration of a run as options for grid.arguments()."""
+    """Returns the full configuration of a run as options for sweep_file.arguments()."""
     return {name: {"true": True, "false": False, "": False}.get(value, value) for name, value in config.items()}
 
 
 def present_names(train, configs):
     """Returns the case string that the driver `train` gives to each full configuration, or the SweepError that rejects it."""
-    answers = grid.show_configs(train, [grid.arguments(as_options(config)) for config in configs])
-    return [answer if isinstance(answer, grid.SweepError) else answer[0] for answer in answers]
+    answers = sweep_file.show_configs(train, [sweep_file.arguments(as_options(config)) for config in configs])
+    return [answer if isinstance(answer, sweep_file.SweepError) else answer[0] for answer in answers]
 
 
 def spellings(options):
@@ -183,7 +182,7 @@ def run_of(line, path=PATH):
 
 
 def cases(path=PATH, train=None):
-    """Returns {name: cells.Case} with the first line of each case. A line states its revision, so it is never OUTDATED.
+    """Returns {name: result_table.Case} with the first line of each case. A line states its revision, so it is never OUTDATED.
 
     If the driver `train` is built, the cases get its names, which may have changed since their lines were written.
     """
@@ -191,7 +190,7 @@ def cases(path=PATH, train=None):
     names = present_names(train, [run.config for run in runs]) if runs and train and Path(train).exists() else []
     for run, name in itertools.zip_longest(runs, names):
         run.case = name if isinstance(name, str) else run.case
-        found.setdefault(run.name, cells.Case(dict(run.config), run.case, run.verdict, run))
+        found.setdefault(run.name, result_table.Case(dict(run.config), run.case, run.verdict, run))
     return found
 
 

@@ -5,10 +5,9 @@ import unittest
 
 import numpy as np
 
-from analysis import campaign_lines, cells, claims, figures, layout, published, report_html, sweep_cases, table
+from analysis import campaign_lines, claims, figures, layout, published, report_html, result_table, sweep_cases, sweep_file, table
 from analysis.example_results import ExampleRuns
 from analysis.results_file import read_run
-from jobs import grid
 
 ACCURACY = [[0.1, 0.1, 0.1], [0.2, 0.3, 0.7]]
 
@@ -54,7 +53,7 @@ class LinesTest(ExampleRuns):
             list(pool.map(self.add, [self.run_of()] * 12))
         self.assertEqual(len(campaign_lines.read(self.path)), 12)
         self.path.write_text(self.path.read_text() + "<<<<<<< HEAD\n")
-        with self.assertRaisesRegex(grid.SweepError, "line 14 of .* is damaged"):
+        with self.assertRaisesRegex(sweep_file.SweepError, "line 14 of .* is damaged"):
             campaign_lines.read(self.path)
 
     def test_a_line_replaces_an_outdated_result_but_not_a_current_one(self):
@@ -66,7 +65,7 @@ class LinesTest(ExampleRuns):
 
     def test_seeds_on_their_own_splits_fill_a_table_and_a_report(self):
         sweep = published.SWEEPS / "dpa-fashion-mnist.toml"
-        for options in grid.stated_cases(sweep):
+        for options in sweep_file.stated_cases(sweep):
             if options["algorithm"] in ("d_psgd", "d2") and options["skew"] == "split:dpa-0.01" and options["seed"] < 3:
                 seed = options["seed"]
                 after = {"accuracy_after_gossip": ("", [[np.nan] * 16] * 6 + [[0.84 + seed / 1000] * 16])}
@@ -78,8 +77,8 @@ class LinesTest(ExampleRuns):
         self.assertEqual(rows["DSGD", "0.01"], ["60.0 [60.0, 60.0] n=3", "OFF"])
         self.assertEqual(rows["DSGD, averaged", "0.01"], ["84.1 [83.9, 84.3] n=3", "AGREES"])
         self.assertEqual([rows[label, "0.01"][1] for label in ("D2, lazy weights", "tracking")], ["unpublished", "NOT RUN"])
-        view = cells.Grid(sweep_cases.load_sweep(sweep, self.runs, self.runs / "no driver", self.path).cases)
-        self.assertEqual((cells.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
+        view = result_table.Grid(sweep_cases.load_sweep(sweep, self.runs, self.runs / "no driver", self.path).cases)
+        self.assertEqual((result_table.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
         self.assertIsNotNone(figures.accuracy_against_payload(view))
 
     def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
@@ -90,10 +89,10 @@ class LinesTest(ExampleRuns):
         self.assertEqual(campaign_lines.read(self.path)[0]["step"], "0 30 80")
         self.assertEqual(self.rows("relaysum-figure2")["RelaySGD, chain", "6"], ["30.0 [30.0, 30.0] n=2", "OFF", "20.0 n=1", "UNDECIDED"])
         sweep = sweep_cases.Sweep("s", self.folder, list(campaign_lines.cases(self.path).values()))
-        self.assertIn("0123abc", report_html.page(sweep, cells.Grid(sweep.cases), [], "", []))
+        self.assertIn("0123abc", report_html.page(sweep, result_table.Grid(sweep.cases), [], "", []))
 
     def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(self):
-        run = self.run_of([[0.1], [0.7], [0.8]], grid.stated_cases(published.SWEEPS / "fedavg-fashion-mnist.toml")[0])
+        run = self.run_of([[0.1], [0.7], [0.8]], sweep_file.stated_cases(published.SWEEPS / "fedavg-fashion-mnist.toml")[0])
         run.rows["epoch"] *= 10.005
         self.add(run)
         rows = self.rows("fedavg-fashion-mnist")

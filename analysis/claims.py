@@ -29,8 +29,8 @@ from pathlib import Path
 
 import numpy as np
 
-from analysis import cells
-from jobs import grid
+from analysis import result_table, sweep_file
+from analysis.published import ACCURACIES
 
 HOLDS, FAILS, UNDECIDED = "HOLDS", "FAILS", "UNDECIDED"
 METRICS = {  # name, and [evaluations] of a run
@@ -47,7 +47,6 @@ METRICS = {  # name, and [evaluations] of a run
                          lambda run: (run.recorded["buffered_samples"] / run.recorded["stream_rate"]).mean(axis=1)),
     "steps": ("steps", lambda run: run.rows["step"]),
 }
-ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # a model that guesses names so many classes
 FEWEST_SEEDS = 5
 # 97.5 % quantiles of Student's t distribution, from 1 degree of freedom on.
 QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
@@ -129,16 +128,16 @@ def interval(values):
 
 
 class Finding:
-    """One [[finding]] of a claim file with the cases that it compares; raises grid.SweepError for a table that makes no sense."""
+    """One [[finding]] of a claim file with the cases that it compares; raises sweep_file.SweepError for a table that makes no sense."""
 
     KEYS = {"sentence", "metric", "target", "of", "minus", "over", "above", "below"}
 
     def __init__(self, table, cases, where):
         self.table, self.where = table, where
         if unknown := set(table) - self.KEYS:
-            raise grid.SweepError(f"{where}: unknown key '{min(unknown)}'; known: {', '.join(sorted(self.KEYS))}")
+            raise sweep_file.SweepError(f"{where}: unknown key '{min(unknown)}'; known: {', '.join(sorted(self.KEYS))}")
         if not {"sentence", "metric", "of"} <= set(table) or {"minus", "over"} <= set(table) or ("above" in table) == ("below" in table):
-            raise grid.SweepError(f"{where} needs 'sentence', 'metric', 'of', at most one of 'minus' and 'over', and either 'above' or "
+            raise sweep_file.SweepError(f"{where} needs 'sentence', 'metric', 'of', at most one of 'minus' and 'over', and 'above' or "
                                   "'below'")
         self.sentence, self.is_ratio = table["sentence"], "over" in table
         self.margin, self.is_above = float(table.get("above", table.get("below"))), "above" in table
@@ -149,22 +148,22 @@ class Finding:
             options = options if isinstance(options, list) else [options]
             self.terms += [(sign, self._choose(chosen, cases)) for chosen in options]
         if len({frozenset(chosen) for _, chosen in self.terms}) > 1:
-            raise grid.SweepError(f"{where}: its cases do not have the same seeds, and cannot be paired")
+            raise sweep_file.SweepError(f"{where}: its cases do not have the same seeds, and cannot be paired")
         self.seeds = sorted(self.terms[0][1], key=float)
         if not FEWEST_SEEDS <= len(self.seeds) <= MOST_SEEDS:
-            raise grid.SweepError(f"{where} has {len(self.seeds)} seeds; a finding needs {FEWEST_SEEDS} to {MOST_SEEDS}")
+            raise sweep_file.SweepError(f"{where} has {len(self.seeds)} seeds; a finding needs {FEWEST_SEEDS} to {MOST_SEEDS}")
 
     def _choose(self, options, cases):
         values = {name: [str(item) for item in value] if isinstance(value, list) else [str(value)] for name, value in options.items()}
         chosen = {}
         for case in cases:
             stated = {**case.config, **{name: str(value) for name, value in case.options.items()}}
-            if all(any(cells.same(stated.get(name), item) for item in wanted) for name, wanted in values.items()):
+            if all(any(result_table.same(stated.get(name), item) for item in wanted) for name, wanted in values.items()):
                 chosen.setdefault(stated["seed"], []).append(case.text)
         count = math.prod(map(len, values.values()))
         if not chosen or any(len(found) != count for found in chosen.values()):
             found = next((len(found) for found in chosen.values() if len(found) != count), 0)
-            raise grid.SweepError(f"{self.where}: {options} names {found} cases of a seed, not {count}")
+            raise sweep_file.SweepError(f"{self.where}: {options} names {found} cases of a seed, not {count}")
         return chosen
 
     @property
@@ -209,7 +208,7 @@ class Finding:
     def text(self, effect):
         """accuracy in %: 81.2 - 75.1 = 6.1 (4.9 to 7.3), claimed above 2"""
         metric, _, target = self.name.partition("@")
-        write = cells.bytes_text if metric.startswith("payload") else ("{:.1f}" if metric in ACCURACIES else "{:.3g}").format
+        write = result_table.bytes_text if metric.startswith("payload") else ("{:.1f}" if metric in ACCURACIES else "{:.3g}").format
         effects = [("{:.3g}" if self.is_ratio or metric not in ACCURACIES else "{:.1f}").format(value)
                    for value in (effect.middle, effect.low, effect.high)]
         signs = {1: "*", -1: "/"} if self.is_ratio else {1: "+", -1: "-"}
@@ -221,7 +220,7 @@ class Finding:
 
 
 class Claim:
-    """A claim file and its cases (grid.Case)."""
+    """A claim file and its cases (sweep_file.Case)."""
 
     def __init__(self, path, table, cases):
         self.name, self.sentence, self.source = path.stem, table["reason"], table.get("source", "")
@@ -229,7 +228,7 @@ class Claim:
         self.findings = [Finding(found, cases, f"{path} [[finding]] number {number}")
                          for number, found in enumerate(table.get("finding", []), 1)]
         if not self.findings or not self.source:
-            raise grid.SweepError(f"{path} needs 'source', the paper, and at least one [[finding]]")
+            raise sweep_file.SweepError(f"{path} needs 'source', the paper, and at least one [[finding]]")
 
     def numbers_needed(self):
         needed = {}
@@ -249,7 +248,7 @@ class Claim:
         for finding, effect in zip(self.findings, effects):
             lines += _wrap(f"  {effect.verdict:<10} ", finding.sentence) + _wrap(" " * 13, finding.text(effect))
         configs = [case.config for case in self.cases.values() if "eval-workers" in case.config]
-        for note in cells.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs):
+        for note in result_table.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs):
             lines += _wrap("  - ", note)
         return lines
 

@@ -8,20 +8,19 @@ from pathlib import Path
 
 import numpy as np
 
-from analysis import claims
-from analysis.results_file import read_run
+from analysis import claims, sweep_file
 from analysis.example_results import write_example
-from jobs import grid
+from analysis.results_file import read_run
 
 SEEDS = range(1, 6)
 
 
 def cases(**axes):
-    """A grid.Case for every combination, named by its options."""
+    """A sweep_file.Case for every combination, named by its options."""
     found = []
     for values in itertools.product(*axes.values(), SEEDS):
         options = dict(zip([*axes, "seed"], values))
-        found.append(grid.Case("/".join(f"{name}={value}" for name, value in options.items()), options,
+        found.append(sweep_file.Case("/".join(f"{name}={value}" for name, value in options.items()), options,
                                {name: str(value) for name, value in options.items()}))
     return found
 
@@ -108,9 +107,9 @@ class FindingTest(unittest.TestCase):
     def test_tables_that_make_no_sense_are_refused(self):
         for more, sentence in [({"abvoe": 1}, "unknown key 'abvoe'"), ({"below": 1}, "either 'above' or 'below'"), ({"of": None}, "needs"),
                                ({"of": {"algorithm": "d"}}, "0 cases"), ({"of": {"seed": 1}}, "3 cases of a seed, not 1")]:
-            with self.subTest(more=more), self.assertRaisesRegex(grid.SweepError, sentence):
+            with self.subTest(more=more), self.assertRaisesRegex(sweep_file.SweepError, sentence):
                 self.finding(**more)
-        with self.assertRaisesRegex(grid.SweepError, "has 4 seeds; a finding needs 5"):
+        with self.assertRaisesRegex(sweep_file.SweepError, "has 4 seeds; a finding needs 5"):
             claims.Finding(self.TABLE, [case for case in cases(algorithm=["a", "b"]) if case.options["seed"] < 5], "f")
 
 

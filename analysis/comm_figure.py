@@ -11,7 +11,7 @@ import re
 import sys
 from pathlib import Path
 
-from analysis import cells, comm_results
+from analysis import comm_results, result_table
 from analysis.figure_style import QUIET, STYLE, log_ticks, looks_of, name_lines, panels, plt, ticker
 from analysis.results_file import UnreadableResult
 
@@ -85,7 +85,7 @@ def _figure(rows, looks):
         for axis in (above, below):
             axis.xaxis.set_major_locator(ticker.LogLocator(base=1000))
             axis.xaxis.set_minor_locator(ticker.NullLocator())
-            axis.xaxis.set_major_formatter(ticker.FuncFormatter(lambda size, _: cells.bytes_text(size)))
+            axis.xaxis.set_major_formatter(ticker.FuncFormatter(lambda size, _: result_table.bytes_text(size)))
     log_ticks(axes[0].yaxis)
     axes[0].yaxis.set_minor_locator(ticker.NullLocator())
     axes[columns].set_ylim(0, None)

@@ -15,7 +15,7 @@ import signal
 import sys
 import textwrap
 
-from analysis import cells, comm_results, layout
+from analysis import comm_results, layout, result_table
 from analysis.results_file import UnreadableResult
 
 SAME_WITHIN = 1.05
@@ -77,7 +77,7 @@ def comparison(a, b):
 
 
 def axis_text(axis, row):
-    return cells.bytes_text(row[axis]) if axis == "bytes" else str(row[axis])
+    return result_table.bytes_text(row[axis]) if axis == "bytes" else str(row[axis])
 
 
 def time(row):
@@ -95,7 +95,7 @@ def differences(a, b):
             values = [" ".join(word for word in one.split() if word not in other.split()) for one, other in (values, values[::-1])]
         lines += ["", name] if len(lines) == 2 else [name]
         for mark, value in zip("AB", values):
-            measured = cells.number(value) if "." in str(value) else None
+            measured = result_table.number(value) if "." in str(value) else None
             text = str(value) if measured is None else f"{measured:.4g}"
             lines += textwrap.wrap(text or "(empty)", layout.WIDTH, initial_indent=f"  {mark}  ", subsequent_indent="     ",
                                    break_on_hyphens=False)

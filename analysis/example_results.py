@@ -12,8 +12,7 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from analysis import sweep_cases
-from jobs import grid, states
+from analysis import case_state, sweep_cases, sweep_file
 
 DEFAULTS = {
     "dataset": "fashion_mnist", "data": "", "model": "lenet", "norm": "group", "workers": "16", "topology": "ring", "weights": "metropolis",
@@ -27,7 +26,7 @@ BUILD = "0123456789abcdef"
 
 def case_string(options):
     o = {**DEFAULTS, **options}
-    more = "".join(f"/{key}={o[key]}" for key in sorted(o) if key not in (*IN_THE_PATH, *grid.LAUNCH) and o[key] != DEFAULTS.get(key))
+    more = "".join(f"/{key}={o[key]}" for key in sorted(o) if key not in (*IN_THE_PATH, *sweep_file.LAUNCH) and o[key] != DEFAULTS.get(key))
     return (f"train:{o['dataset']}/{o['model']}/{o['norm']}/{o['topology']}/n{o['workers']}/{o['skew']}/{o['algorithm']}"
             f"/seed{o['seed']}{more}")
 
@@ -76,7 +75,7 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
 
     case = case_string(config)
     suffix = {"complete": ".h5", "running": ".running.h5", "interrupted": ".interrupted-1.h5"}[state]
-    path = Path(folder) / (grid.Case(case, {}, config).stem + suffix)
+    path = Path(folder) / (sweep_file.Case(case, {}, config).stem + suffix)
     path.parent.mkdir(parents=True, exist_ok=True)
     done = state == "complete"
     writer = path if done else path.with_suffix(".writing")
@@ -87,15 +86,16 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
                            ("verdict", verdict if done else "NOT_VERIFIED"), ("reason", ""),
                            ("ended_utc", "2024-05-01T10:01:00Z" if done else "")):
             file.attrs[key] = value
-        file.attrs["pid_space"] = states.pid_space()
+        file.attrs["pid_space"] = case_state.pid_space()
         file.attrs["pid"] = np.int64(os.getpid() if pid is None else pid)
         groups = {
-            "config": {name: value for name, value in config.items() if name not in grid.LAUNCH},
+            "config": {name: value for name, value in config.items() if name not in sweep_file.LAUNCH},
             "environment": {
                 "git_revision": "0123abc", "git_dirty": "no", "cpu": "a CPU", "cores": "2", "ranks": str(ranks),
                 "oversubscribed": oversubscribed, "mpi": "an MPI", "onednn": "2.6.3", "hdf5": "1.10.8", "compiler": "g++ 12",
                 "instruction_set": "AVX-512", "argv": "train --case " + case, "build": build,
-                **({"warning": warning} if warning else {}), **({"variant": grid.variant(config)} if grid.variant(config) else {}),
+                **({"warning": warning} if warning else {}),
+                **({"variant": sweep_file.variant(config)} if sweep_file.variant(config) else {}),
             },
             "topology": {"name": config["topology"], "workers": config["workers"], "period": "1", "lanes": "1", "diameter": "8",
                          "max_degree": "2", "spectral_gap": "0.0507", "smallest_eigenvalue": "-0.333333"},
@@ -147,5 +147,5 @@ class ExampleRuns(unittest.TestCase):
     def sweep(self, *cases):
         """The folder as seen by a sweep file whose cases have these options besides two workers; without any, as a mere folder."""
         configs = [{**DEFAULTS, "workers": "2", **options} for options in cases]
-        expected = [grid.Case(case_string(config), config, config, BUILD) for config in configs]
+        expected = [sweep_file.Case(case_string(config), config, config, BUILD) for config in configs]
         return sweep_cases.collect("s", self.folder, expected)

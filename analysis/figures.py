@@ -7,7 +7,7 @@ from pathlib import Path
 
 import numpy as np
 
-from analysis import cells, over_the_run, speed_up_figure
+from analysis import over_the_run, result_table, speed_up_figure
 from analysis.figure_style import NAME_HEIGHT, STYLE, log_ticks, name_lines, panels, plt, ticker
 from analysis.series import lines_by_place, series_labels, series_looks
 
@@ -90,7 +90,7 @@ def _epoch(run):
 
 
 def _accuracy_against(grid, title, across, x_label, caption, **more):
-    metric = cells.METRICS[grid.metric]
+    metric = result_table.METRICS[grid.metric]
     figure = _curves(grid, across, lambda run: run.accuracy_percent(grid.metric), x_label, f"accuracy, {metric} (%)", **more)
     return figure and (figure, f"Accuracy against {title}", f"Test accuracy of the {metric} against {caption}")
 
@@ -110,7 +110,8 @@ def accuracy_against_payload(grid):
 
 
 def accuracy_against_seconds(grid):
-    return _accuracy_against(grid, "time", lambda run: run.seconds(grid.clock), f"{cells.CLOCKS[grid.clock]} (s)", _time_caption(grid))
+    return _accuracy_against(grid, "time", lambda run: run.seconds(grid.clock), f"{result_table.CLOCKS[grid.clock]} (s)",
+                             _time_caption(grid))
 
 
 def _time_caption(grid):
@@ -176,7 +177,7 @@ def accuracy_against_skew(grid):
     axis.set(xlabel="split, and its label skew (0 to 1)", ylabel="test accuracy (%)")
     name_lines(axis, ends)
     return figure, "Accuracy against skew", (
-        f"Last evaluation: dot = {cells.METRICS[grid.metric]}, bar = lowest to highest worker. Under each skew its measure: how far a "
+        f"Last evaluation: dot = {result_table.METRICS[grid.metric]}, bar = range of the workers. Under each skew its measure: how far a "
         "worker's class mix is from the whole set's (total variation, mean over workers; 0 = the same mix, towards 1 = classes of its "
         "own). A pale line spans a skew without a value. Diverged and unfinished runs are not drawn.")
 
@@ -222,7 +223,8 @@ def scaling(grid):
             seconds, accuracy = np.transpose([points.get(workers, (np.nan, np.nan)) for workers in counts])  # a gap, not a line across it
             left.plot(counts, seconds, **look)
             right.plot(counts, accuracy, **look)  # on the right, where the names stand: here the lines part
-        for axis, label in ((left, f"{cells.CLOCKS[grid.clock]} (s)"), (right, f"accuracy, {cells.METRICS[grid.metric]} (%)")):
+        for axis, label in ((left, f"{result_table.CLOCKS[grid.clock]} (s)"),
+                            (right, f"accuracy, {result_table.METRICS[grid.metric]} (%)")):
             axis.set(title=skew, ylabel=label, xscale="log", ylim=(0, None))
             axis.xaxis.set_major_locator(ticker.FixedLocator(counts))
             axis.xaxis.set_minor_locator(ticker.NullLocator())
@@ -231,7 +233,7 @@ def scaling(grid):
     for right, lines in zip(axes[1::2], series.values()):
         name_lines(right, [(max(points), points[max(points)][1], label, look) for label, (look, points) in lines.items()])
     return figure, "Scaling", (
-        f"Time of the whole training, and accuracy ({cells.METRICS[grid.metric]}) at the last evaluation, against the number of workers; "
+        f"Total training time and accuracy ({result_table.METRICS[grid.metric]}) at the last evaluation, against the number of workers; "
         f"diverged and unfinished runs are not drawn. Time is {_time_caption(grid)}")
 
 

@@ -2,7 +2,7 @@
 
     build/venv/bin/python -m analysis.papers
 
-Time on a GPU is predicted, the least that the operations can take at its documented peak (jobs/gpus.toml); that of a core follows from the
+GPU time is predicted, the least that the operations can take at its documented peak (analysis/gpus.toml); that of a core follows from the
 samples a second that one was measured at; `took` is what the sweep's runs in results/runs have taken here, by their logs.
 """
 
@@ -10,11 +10,10 @@ import math
 import re
 import signal
 
-from analysis import layout, published, sweep_cases
-from jobs import gpu_model, grid
+from analysis import gpu_model, layout, published, sweep_cases, sweep_file
 
 GPU = "A100"
-COSTS = published.ROOT / "jobs" / "training_costs.toml"
+COSTS = published.ROOT / "analysis" / "training_costs.toml"
 COUNTS, TIMES = ((1e9, "G"), (1e6, "M"), (1e3, "k")), ((3600, "h"), (60, "min"), (1, "s"))
 TOOK = re.compile(r"^# \S+ exit 0 after ([\d.]+) s$", re.MULTILINE)
 PAPERS = {"QuasiGlobal-ICML2021": "Quasi-Global Momentum, 2021", "RelaySum-NeurIPS2021": "RelaySum, 2021",
@@ -24,7 +23,7 @@ NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; nothing but 
          "not here: ScaDLES Tables I to III, which are rates (--stream has them), a formula and a set-up, and Figs. 7 and 9, buffers and "
          "bytes that follow from the rates; RelaySum's companion plot of Fig. 2, which the paper does not show",
          f"{GPU}: predicted, not measured: all operations at the peak of its float32 units, so the least it can be",
-         "a core: by the samples a second that one with AVX-512 was measured at (jobs/training_costs.toml); -: not measured",
+         "a core: by the samples a second that one with AVX-512 was measured at (analysis/training_costs.toml); -: not measured",
          "took: what the runs that are here took, by their logs, on as many cores as they had",
          "NAME-small is the way from sweep to table on a laptop; quadratics are small as they are",
          "make sweep SWEEP=jobs/sweeps/papers/NAME.toml, or make slurm; then make table TABLE=NAME"]
@@ -32,7 +31,7 @@ NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; nothing but 
 
 def cases_of(path):
     """Every case of a sweep file that fills a table, at one learning rate each, as its options; without the driver."""
-    found = [{name: value for name, value in options.items() if name != "lr"} for options in grid.stated_cases(path)]
+    found = [{name: value for name, value in options.items() if name != "lr"} for options in sweep_file.stated_cases(path)]
     return [one for place, one in enumerate(found) if one not in found[:place]]
 
 
@@ -75,7 +74,7 @@ def amount(number, units):
 
 def block(runs=sweep_cases.RUNS):
     """A line a sweep, those of a paper below its name."""
-    costs, gpu, papers = grid.read_toml(COSTS), gpu_model.load_gpus()[GPU], {}
+    costs, gpu, papers = sweep_file.read_toml(COSTS), gpu_model.load_gpus()[GPU], {}
     for name in published.table_names():
         table = published.load_table(name)
         rows = papers.setdefault(PAPERS[table.cells[0].published["paper"]], [])

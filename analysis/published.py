@@ -10,8 +10,7 @@ from csv import DictReader
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from analysis import claims
-from jobs import grid
+from analysis.toml_file import SweepError, read_toml
 
 ROOT = Path(__file__).resolve().parent.parent
 PUBLISHED = ROOT / "results" / "published"
@@ -20,10 +19,11 @@ SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME, 
 FIELDS = ("paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
           "epochs,source").split(",")
 RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")  # one number for all seeds, or one for each with | between
+ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # metric: k of its top-k accuracy
 STEPS = "steps@"  # to the optimum of quadratics: each seed has the learning rate that is best for it, as published
 
 
-class BadTable(grid.SweepError):
+class BadTable(SweepError):
     """One sentence: which published table, and why it cannot be used."""
 
 
@@ -55,7 +55,7 @@ class Cell:
 
     @property
     def counts_points(self):
-        return self.metric in claims.ACCURACIES
+        return self.metric in ACCURACIES
 
 
 @dataclass
@@ -97,14 +97,14 @@ def load_table(name):
 
 
 def _read_table(name, path):
-    content = grid.read_toml(path)
+    content = read_toml(path)
     if "like" in content:
-        content = {**grid.read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
+        content = {**read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
     entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
     seeds = content["seeds"] if isinstance(content["seeds"], list) else list(range(1, content["seeds"] + 1))
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     twin = SWEEPS / f"{name}-small.toml"
-    replaced = set(grid.read_toml(twin)["defaults"]) if twin.is_file() else set()
+    replaced = set(read_toml(twin)["defaults"]) if twin.is_file() else set()
     table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
                   against, replaced, content.get("notes", []), content.get("axis", "skew"))
     for row in content["row"]:

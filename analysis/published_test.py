@@ -7,8 +7,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from analysis import cells, claims, layout, papers, published, sweep_cases
-from jobs import grid
+from analysis import claims, layout, papers, published, result_table, sweep_cases, sweep_file
 
 
 class PublishedFilesTest(unittest.TestCase):
@@ -21,7 +20,7 @@ class PublishedFilesTest(unittest.TestCase):
 
     def test_values_that_are_no_numbers_survive(self):
         rows = {path.name: published.read_csv(path) for path in published.PUBLISHED.glob("*.csv")}
-        others = [(name, row["value"]) for name, found in rows.items() for row in found if cells.number(row["value"]) is None]
+        others = [(name, row["value"]) for name, found in rows.items() for row in found if result_table.number(row["value"]) is None]
         self.assertEqual(sum(value == "diverged" for _, value in others), 7)
         self.assertIn(("qsgd.csv", "2.8n+32"), others)
         self.assertEqual(len(others), 9)
@@ -80,7 +79,7 @@ class SweepTest(unittest.TestCase):
         twins = sorted(published.SWEEPS.glob("*-small.toml"))
         self.assertGreater(len(twins), 10)
         for path in twins:
-            cases = grid.read(path, sweep_cases.TRAIN.resolve()).cases
+            cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
             self.assertEqual(len(cases), len(papers.cases_of(path)), path)
             self.assertEqual(len({case.stem for case in cases if len(case.stem) <= 73}), len(cases), "names of files")
             written = {case.config["algorithm"] for case in cases}  # without parameters at their defaults, as results have it
@@ -91,20 +90,20 @@ class SweepTest(unittest.TestCase):
     def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
         for name, count in (("dpa-fashion-mnist", 70), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
                             ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1100)):
-            stated = [{**options, "skew": "iid"} for options in grid.stated_cases(published.SWEEPS / f"{name}.toml")]  # no split files
+            stated = [{**options, "skew": "iid"} for options in sweep_file.stated_cases(published.SWEEPS / f"{name}.toml")]  # no splits
             self.assertEqual(len(stated), count, name)
-            for options, answer in zip(stated, grid.show_configs(sweep_cases.TRAIN.resolve(), list(map(grid.arguments, stated)))):
-                self.assertNotIsInstance(answer, grid.SweepError)
-                self.assertEqual([key for key, value in options.items() if not cells.same(answer[2][key], str(value))], [], name)
+            for options, answer in zip(stated, sweep_file.show_configs(sweep_cases.TRAIN.resolve(), [*map(sweep_file.arguments, stated)])):
+                self.assertNotIsInstance(answer, sweep_file.SweepError)
+                self.assertEqual([key for key, value in options.items() if not result_table.same(answer[2][key], str(value))], [], name)
 
     def test_tuned_rates_are_further_cases_where_published_ones_are_known(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "sweep.toml"
             path.write_text(f"{small}\n[tune]\nlr = [0.1, 0.2]\n")
-            self.assertEqual(len(grid.read(path, sweep_cases.TRAIN.resolve()).cases), 26)
+            self.assertEqual(len(sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases), 26)
             path.with_suffix(".rates.toml").write_text('"algorithm=d2 momentum=0 skew=dirichlet-published:1 topology=ring" = 0.07\n')
-            cases = grid.read(path, sweep_cases.TRAIN.resolve()).cases
+            cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
         self.assertEqual(len(cases), 27)
         self.assertEqual(sum(case.config["lr"] == "0.07" for case in cases), 1)
 

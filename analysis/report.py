@@ -11,8 +11,7 @@ import csv
 import signal
 import sys
 
-from analysis import cells, figures, layout, report_html, results_file, summary, table
-from jobs import grid
+from analysis import figures, layout, report_html, result_table, results_file, summary, sweep_file, table
 
 
 def main(arguments=None):
@@ -24,7 +23,7 @@ def main(arguments=None):
     try:
         sweep = table.load(options, options.out)
         report(sweep, options.target, options.last, options.metric, options.clock)
-    except grid.SweepError as error:
+    except sweep_file.SweepError as error:
         print(f"report: {error}", file=sys.stderr)
         return 1
     except OSError as error:
@@ -35,7 +34,7 @@ def main(arguments=None):
 
 def report(sweep, target=None, last=1, metric="mean", clock=None):
     """Prints the table, then draws and writes into the sweep's folder."""
-    grid = cells.Grid(sweep.cases, metric, clock)
+    grid = result_table.Grid(sweep.cases, metric, clock)
     said = summary.summary(grid)
     if sweep.brief and sweep.cases and not grid.without_classes():
         heading, _ = table.heading(sweep, ("dataset", "model", "workers", "epochs", "batch", "lr"))
@@ -61,7 +60,7 @@ def write_csv(cases, path):
     """A row per run and evaluation: which case, its options, and the columns of results/schema.md, those of several workers or ranks as
     their mean; then what was recorded. `accuracy_worst` is the lowest worker's, `seconds_training` seconds_total without the evaluations,
     `virtual_seconds` the slowest worker's."""
-    options = sorted({key for case in cases for key in case.options} - cells.NOT_PART_OF_A_CASE)
+    options = sorted({key for case in cases for key in case.options} - result_table.NOT_PART_OF_A_CASE)
     recorded = sorted({name for case in cases if case.run for name in case.run.recorded} - {results_file.CLOCK})
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
         writer = csv.writer(file)

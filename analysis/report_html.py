@@ -3,7 +3,7 @@
 import html
 import re
 
-from analysis import cells, layout, table
+from analysis import layout, result_table, table
 from analysis.figure_style import INK, QUIET
 
 SCALE = 1.5  # CSS pixels per point of a figure: the same for all, so that their letters are of one size
@@ -104,12 +104,12 @@ def case_facts(case):
     if run.evaluations:
         facts |= {
             "last evaluation": f"epoch {run.rows['epoch'][-1]:g}: " + ", ".join(f"{name} {run.accuracy_percent(metric)[-1]:.2f} %"
-                               for metric, name in cells.METRICS.items()) + f", {run.rows['evaluated_samples'][-1]} samples",
-            "payload per worker": cells.bytes_text(run.payload_per_worker()[-1]),
-            "wire per worker": cells.bytes_text(run.rows["wire_bytes"][-1].mean()),
-            "training time": cells.seconds_text(run.seconds()[-1]) + (" (oversubscribed: no timing)" if run.oversubscribed else ""),
-            "virtual time": cells.seconds_text(run.seconds("virtual")[-1]),
-            "slowest rank": ", ".join(f"{phase} {cells.seconds_text(run.rows['seconds_' + phase][-1].max())}"
+                               for metric, name in result_table.METRICS.items()) + f", {run.rows['evaluated_samples'][-1]} samples",
+            "payload per worker": result_table.bytes_text(run.payload_per_worker()[-1]),
+            "wire per worker": result_table.bytes_text(run.rows["wire_bytes"][-1].mean()),
+            "training time": result_table.seconds_text(run.seconds()[-1]) + (" (oversubscribed: no timing)" if run.oversubscribed else ""),
+            "virtual time": result_table.seconds_text(run.seconds("virtual")[-1]),
+            "slowest rank": ", ".join(f"{phase} {result_table.seconds_text(run.rows['seconds_' + phase][-1].max())}"
                                       for phase in ("compute", "exchange", "wait", "mix", "evaluation")),
         }
     for group in (run.topology, run.model, run.environment):

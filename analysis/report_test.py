@@ -13,7 +13,7 @@ from unittest import mock
 
 import numpy as np
 
-from analysis import cells, figure_style, figures, layout, report, summary, sweep_cases, table
+from analysis import figure_style, figures, layout, report, result_table, summary, sweep_cases, table
 from analysis.example_results import ExampleRuns, write_example
 from analysis.figure_style import plt
 
@@ -95,7 +95,7 @@ class ReportTest(ExampleRuns):
         self.write([[0.1, 0.1], [0.9, 0.9]], {"workers": "16"})
         self.write([[0.1, 0.1], [0.9, 0.9]])
         sweep = self.sweep()
-        grid = cells.Grid(sweep.cases)
+        grid = result_table.Grid(sweep.cases)
         for block in (table.running_block(sweep.cases), table.brief_block(sweep, grid), *table.sweep_blocks(sweep, grid)):
             self.assertIn("evaluated: 2 of 16", layout.as_text(block))
         self.assertIn("samples, from 640 to 5,120", layout.as_text(table.brief_block(sweep, grid)))
@@ -119,7 +119,7 @@ class ReportTest(ExampleRuns):
     def test_scaling_is_drawn_for_several_worker_counts(self):
         for workers in ("2", "4"):
             self.write([[0.1] * int(workers), [0.9] * int(workers)], {"workers": workers})
-        self.assertIsNotNone(figures.scaling(cells.Grid(self.sweep().cases)))
+        self.assertIsNotNone(figures.scaling(result_table.Grid(self.sweep().cases)))
 
     def test_any_runs_are_compared_with_every_option_in_which_they_differ(self):
         few = self.write([[0.1, 0.1], [0.9, 0.7]], {"lr": "0.1"}, average=[0.1, 0.85])
@@ -174,7 +174,7 @@ class SummaryTest(unittest.TestCase):
             for (algorithm, skew), value in accuracies.items():
                 write_example(folder, {"workers": "2", "algorithm": algorithm, "skew": skew}, accuracy=[[0.1, 0.1], [value, value]],
                               **more.get(algorithm, {}))
-            return summary.summary(cells.Grid(sweep_cases.load_folder(folder).cases))
+            return summary.summary(result_table.Grid(sweep_cases.load_folder(folder).cases))
 
     def test_drops_are_computed_and_sorted(self):
         said = self.said({("d_psgd", "iid"): 0.88, ("d_psgd", "label:100"): 0.30, ("relaysgd", "iid"): 0.857,

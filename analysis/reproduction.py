@@ -9,8 +9,9 @@ import re
 
 import numpy as np
 
-from analysis import campaign_lines, cells, claims, layout
+from analysis import campaign_lines, claims, layout, result_table
 from analysis.published import STEPS, closest
+from analysis.result_table import same, sampling_notes
 
 AGREES, OFF, UNDECIDED, NOT_COMPARABLE, NOT_RUN = "AGREES", "OFF", "UNDECIDED", "NOT COMPARABLE", "NOT RUN"
 SAME, TUNED = "ours, same rate", "ours, own rate"
@@ -25,7 +26,7 @@ def fits(table, cell, case):
     """Whether a case has what `ours` asks of the cell's, but for what a small twin replaces. Steps are of quadratics, all else is not."""
     is_quadratics = not math.isnan(float(case.run.model.get("lowest_loss", "nan")))
     return is_quadratics == cell.metric.startswith(STEPS) and all(
-        key in replaced(table, case) or any(cells.same(case.options.get(key), value) for value in allowed)
+        key in replaced(table, case) or any(same(case.options.get(key), value) for value in allowed)
         for key, allowed in cell.ours.items())
 
 
@@ -37,7 +38,7 @@ def own_cases(table, cell, cases):
     for case in cases:
         if cell.ours and case.run is not None and fits(table, cell, case):
             seed = int(case.options["seed"])
-            is_same = cells.same(case.options["lr"], cell.rates.get(seed, cell.rates.get(None))) and "lr" not in replaced(table, case)
+            is_same = same(case.options["lr"], cell.rates.get(seed, cell.rates.get(None))) and "lr" not in replaced(table, case)
             seeds = groups.setdefault((SAME if is_same else TUNED, re.sub(apart, "", case.name)), {})
             if not (best_rates and seed in seeds and number(cell, seeds[seed]) <= number(cell, case)):
                 seeds[seed] = case  # a seed that ran twice counts once
@@ -53,7 +54,7 @@ def differences(cell, case):
     the steps that count."""
     apart = ("lr", "epochs") if cell.metric.startswith(STEPS) or cell.epoch else ("lr",)
     return [(key, value, case.options.get(key, "")) for key, value in {**cell.setup, **closest(cell.ours), **cell.differs}.items()
-            if key not in apart and not cells.same(case.options.get(key), value)]
+            if key not in apart and not same(case.options.get(key), value)]
 
 
 def number(cell, case):
@@ -68,9 +69,9 @@ def _on_whole_test_set(cell, run):
 def rivals(against, group, cases):
     """Of each case of the group the one that differs in nothing but `against`, or None."""
     def rest(case):
-        return {key: value for key, value in case.options.items() if key not in against and key not in cells.NOT_PART_OF_A_CASE}
+        return {key: value for key, value in case.options.items() if key not in against and key not in result_table.NOT_PART_OF_A_CASE}
 
-    others = [case for case in cases if case.finished and all(cells.same(case.options.get(key), value) for key, value in against.items())]
+    others = [case for case in cases if case.finished and all(same(case.options.get(key), value) for key, value in against.items())]
     return [next((other for other in others if rest(other) == rest(case)), None) for case in group]
 
 
@@ -105,7 +106,7 @@ class Comparison:
                 for cell, own in self.beside if own or not only_run]
         header = ["", self.table.axis, "published", *(text for name in self.columns or ["ours"] for text in (name, "verdict"))]
         shown = [case for _, own in self.beside for group in own.values() for case in group]
-        notes = cells.sampling_notes(case.run.worker_counts for case in shown if any(cell.counts_points for cell in self.table.cells))
+        notes = sampling_notes(case.run.worker_counts for case in shown if any(cell.counts_points for cell in self.table.cells))
         notes += campaign_lines.notes(shown)
         if self.differ:
             notes.append(f"{NOT_COMPARABLE}: another set-up; published / ours: " + "; ".join(map(self._difference_text, self.differ)))
@@ -126,7 +127,7 @@ class Comparison:
         for difference in found:
             self.differ.setdefault(difference, set()).add(cell.row_label)
         if not group[0].finished:
-            return ["-", cells.verdict_text(group)]
+            return ["-", result_table.verdict_text(group)]
         numbers = [number(cell, case) for case in group]
         if against:
             others = [other and number(cell, other) for other in rivals(against, group, self.cases)]
@@ -144,7 +145,7 @@ class Comparison:
     def _verdict(self, cell, group, low, high):
         if not cell.published:
             return "DIVERGED" if any(case.run.diverged for case in group) else "unpublished"
-        value, diverged = cells.number(cell.published["value"]), [case.run.diverged for case in group]
+        value, diverged = result_table.number(cell.published["value"]), [case.run.diverged for case in group]
         if value is None:  # the published run diverged
             return UNDECIDED if len(group) == 1 else AGREES if all(diverged) else UNDECIDED if any(diverged) else OFF
         return judge(value, low, high, cell.margin if cell.counts_points else abs(value) * cell.margin / 100)

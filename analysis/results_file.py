@@ -16,8 +16,8 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from jobs import grid
-from jobs.states import writer_may_live
+from analysis import sweep_file
+from analysis.case_state import writer_may_live
 
 SCHEMA = 2  # the latest; in 1 a text has a fixed length, which h5py takes for bytes
 LONGEST_READ = 60.0  # seconds; a file takes some hundredths
@@ -68,7 +68,7 @@ class Run:
     @property
     def name(self):
         """The case, and what tells this run from others of it."""
-        return grid.full_name(self.case, self.config)
+        return sweep_file.full_name(self.case, self.config)
 
     @property
     def evaluations(self):

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from analysis import cells
+from analysis import result_table
 from analysis.figure_style import looks_of
 
 
@@ -48,7 +48,7 @@ def series_labels(grid):
 def _option_text(option, value):
     if option == "norm":
         return "no norm" if value == "none" else f"{value} norm"
-    return value if option in cells.ROW_OPTIONS else f"{option} {value}"
+    return value if option in result_table.ROW_OPTIONS else f"{option} {value}"
 
 
 def series_looks(grid):

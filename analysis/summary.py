@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from analysis.cells import METRICS
+from analysis.result_table import METRICS
 from analysis.series import series_labels
 
 SURVIVES = 10.0  # points of accuracy; a threshold for words only, the numbers stand beside

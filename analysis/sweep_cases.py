@@ -1,4 +1,4 @@
-"""Which cases a sweep has and what became of each: its file (jobs/grid.py) says what was asked for, the folder what there is.
+"""Which cases a sweep has and what became of each: its file (analysis/sweep_file.py) says what was asked for, the folder what there is.
 
 Results stand in results/runs/<name>/, named after their case, with the log that jobs/sweep.py kept of it beside them.
 """
@@ -7,9 +7,8 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from analysis import campaign_lines, cells
+from analysis import campaign_lines, case_state, result_table, sweep_file
 from analysis.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run
-from jobs import grid, states
 
 RUNS = Path("results/runs")
 TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", "build")) / "bin/train"
@@ -28,20 +27,20 @@ class Sweep:
 
 
 def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
-    """The cases of a sweep file with every result of its folder and of the campaign's file `lines`; raises grid.SweepError.
+    """The cases of a sweep file with every result of its folder and of the campaign's file `lines`; raises sweep_file.SweepError.
 
     The driver names the cases. Where it is not built, as where results were copied to, the folder alone says what there is.
     """
-    content = grid.load(path)
+    content = sweep_file.load(path)
     folder = Path(runs) / content["name"]
     found = campaign_lines.cases(lines, train)
     try:
-        sweep = collect(folder.name, folder, grid.read(path, train).cases, train, only_expected=bool(content.get("brief")))
+        sweep = collect(folder.name, folder, sweep_file.read(path, train).cases, train, only_expected=bool(content.get("brief")))
         names = [case.name for case in sweep.cases if case.name in found]
-    except grid.SweepError as error:  # lines need no driver, no data set for their splits, and not the rates of other cases
-        stated = grid.stated_cases(path)
+    except sweep_file.SweepError as error:  # lines need no driver, no data set for their splits, and not the rates of other cases
+        stated = sweep_file.stated_cases(path)
         names = [name for name, case in found.items()
-                 if any(all(cells.same(case.options.get(key), str(value)) for key, value in options.items()) for options in stated)]
+                 if any(all(result_table.same(case.options.get(key), str(value)) for key, value in options.items()) for options in stated)]
         if Path(train).exists() and not names:
             raise
         sweep, reason = load_folder(folder), error if Path(train).exists() else f"{train} is not built"
@@ -60,7 +59,7 @@ def load_folder(folder, train=None):
 def load_runs(paths, folder, train=None):
     """Result files and folders of them as one Sweep with `folder` for its report. A case that is there twice says which file it is."""
     if absent := [str(path) for path in paths if not Path(path).exists()]:
-        raise grid.SweepError(f"there is no file or folder {', '.join(absent)}")
+        raise sweep_file.SweepError(f"there is no file or folder {', '.join(absent)}")
     parts = [load_folder(path, train) for path in paths]
     found = {case.run.path.resolve(): case for part in parts for case in part.cases}
     alike = {}
@@ -78,7 +77,7 @@ def collect(name, folder, expected, train=None, only_expected=False):
     """The `expected` grid.Cases as cells.Cases, in their order; other results get a note, and follow unless `only_expected`."""
     runs, skipped = read_folder(folder)
     sweep = Sweep(name, folder, [], [f"not read: {sentence}" for sentence in skipped])
-    found, now = _one_run_a_case(runs, sweep.notes), states.Folder(folder)
+    found, now = _one_run_a_case(runs, sweep.notes), case_state.Folder(folder)
     sweep.cases = [_case_of(found.pop(case.name), case.build_hash, now) if case.name in found else _without_run(case, now)
                    for case in expected]
     if only_expected and found:
@@ -92,8 +91,8 @@ def collect(name, folder, expected, train=None, only_expected=False):
 
 
 def find_case(folder, case, now=None):
-    """What became of one grid.Case: a cells.Case. Reads the files of that case alone; `now`: the folder as it was seen a moment ago."""
-    now = now or states.Folder(folder)
+    """Returns the outcome of a case. Reads the files of that case alone; `now`: the folder as it was seen a moment ago."""
+    now = now or case_state.Folder(folder)
     found = _one_run_a_case(read_folder(folder, now.find(case))[0], [])
     return _case_of(found[case.name], case.build_hash, now) if case.name in found else _without_run(case, now)
 
@@ -109,7 +108,7 @@ def _one_run_a_case(runs, notes):
 
 
 def _case_of(run, build, now):
-    """`build`: what the driver is built from now, None where nobody knows. `now`: its folder, a states.Folder."""
+    """`build`: what the driver is built from now, None where nobody knows. `now`: its folder, a case_state.Folder."""
     outdated = build is not None and run.environment.get("build") != build
     state, reason = run.verdict, run.reason
     if run.state == "running":
@@ -122,7 +121,7 @@ def _case_of(run, build, now):
         state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
     elif outdated and state == "PASSED":
         state = "OUTDATED"
-    return cells.Case(options=dict(run.config), case=run.case, state=state, run=run, reason=reason, outdated=outdated)
+    return result_table.Case(options=dict(run.config), case=run.case, state=state, run=run, reason=reason, outdated=outdated)
 
 
 def _without_run(case, now):
@@ -133,12 +132,12 @@ def _without_run(case, now):
             state, reason = "UNREADABLE", f"{path.name} holds another case: {read_run(path).name}"
         except UnreadableResult as error:
             state, reason = "UNREADABLE", str(error)
-    return cells.Case(options=dict(case.config), case=case.text, state=state, reason=reason)
+    return result_table.Case(options=dict(case.config), case=case.text, state=state, reason=reason)
 
 
 def _builds_of(train, cases):
     """What the driver is built from now for each case string; None without one, "" where it does not know the case."""
     if not cases or train is None or not Path(train).exists():
         return [None] * len(cases)
-    answers = grid.show_configs(train, [["--case", case] for case in cases])
-    return ["" if isinstance(answer, grid.SweepError) else answer[1] for answer in answers]
+    answers = sweep_file.show_configs(train, [["--case", case] for case in cases])
+    return ["" if isinstance(answer, sweep_file.SweepError) else answer[1] for answer in answers]

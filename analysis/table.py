@@ -11,8 +11,7 @@ import sys
 import textwrap
 from pathlib import Path
 
-from analysis import campaign_lines, cells, layout, published, reproduction, speed_up, sweep_cases
-from jobs import grid
+from analysis import campaign_lines, layout, published, reproduction, result_table, speed_up, sweep_cases, sweep_file
 
 OUTDATED = "‡"
 STANDARD_TARGET = 80.0
@@ -33,9 +32,9 @@ def main(arguments=None):
         else:
             sweep = load(options)
             lines = [heading_text(sweep), "", ""]
-            view = cells.Grid(sweep.cases, options.metric, options.clock)
+            view = result_table.Grid(sweep.cases, options.metric, options.clock)
             blocks = sweep_blocks(sweep, view, options.target, options.last, wide=options.markdown)
-    except grid.SweepError as error:
+    except sweep_file.SweepError as error:
         print(f"table: {error}", file=sys.stderr)
         return 1
     print("\n".join(lines) + "\n\n".join(render(block) for block in blocks))
@@ -47,10 +46,10 @@ def add_arguments(parser):
     parser.add_argument("--target", type=float, metavar="PERCENT",
                         help="accuracy to which bytes and seconds are counted [the sweep file's, else 80]")
     parser.add_argument("--last", type=int, default=1, choices=(1, 2), help="evaluations that an accuracy is the mean of")
-    parser.add_argument("--metric", default="mean", choices=cells.METRICS,
+    parser.add_argument("--metric", default="mean", choices=result_table.METRICS,
                         help="accuracy in figures and summary: of the mean worker (default), the worst worker, the averaged model, or "
                              "top-5; tables have all, top-5 where it is chosen")
-    parser.add_argument("--clock", choices=cells.CLOCKS,
+    parser.add_argument("--clock", choices=result_table.CLOCKS,
                         help="what time is counted by [virtual where a case sets its clock, else measured]")
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--sweep", metavar="FILE.toml", help="the cases of a sweep, missing ones included")
@@ -59,7 +58,7 @@ def add_arguments(parser):
 
 
 def load(options, folder="."):
-    """The Sweep that add_arguments() asked for; `folder` is where the report of --runs goes. Raises grid.SweepError."""
+    """The Sweep that add_arguments() asked for; `folder` is where the report of --runs goes. Raises sweep_file.SweepError."""
     return sweep_cases.load_sweep(options.sweep) if options.sweep else sweep_cases.load_runs(options.runs, folder, sweep_cases.TRAIN)
 
 
@@ -82,9 +81,9 @@ def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
 
 def heading(sweep, options=HEADING_OPTIONS):
     """(what the sweep is, how much of it is there), each one line of any length."""
-    constant = cells.Grid(sweep.cases).constant_options()
+    constant = result_table.Grid(sweep.cases).constant_options()
     parts = [constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}" for key in options if constant.get(key)]
-    tally = cells.tally(sweep.cases) or "no results yet"
+    tally = result_table.tally(sweep.cases) or "no results yet"
     return sweep.name + (": " + ", ".join(parts) if parts else ""), f"{len(sweep.cases)} cases: {tally}"
 
 
@@ -101,7 +100,7 @@ def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
         return [layout.Block(f"{sweep.name}: no results yet", [""], [], 1, notes_of(sweep, grid, last))]
     targets = {skew: sweep.targets.get(skew, STANDARD_TARGET) if target is None else target for skew in grid.skews}
     until = f"until the mean worker reaches {_target_text(targets)}"
-    time = cells.CLOCKS[grid.clock]
+    time = result_table.CLOCKS[grid.clock]
     accuracy = {metric: lambda cell, metric=metric: cell.accuracy_text(metric, last) for metric in grid.metrics}
     cost = {"payload": lambda cell: cell.cost_text(targets[cell.skew], "payload"),
             "time": lambda cell: cell.cost_text(targets[cell.skew], grid.clock)}
@@ -109,10 +108,11 @@ def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
     if grid.without_classes():
         blocks = [_loss_block(grid, grid.rows, verdict)]
     elif wide:
-        blocks = [_block(grid, grid.rows, "Accuracy in %: " + ", ".join(cells.METRICS[metric] for metric in accuracy), accuracy, verdict),
+        blocks = [_block(grid, grid.rows, "Accuracy in %: " + ", ".join(result_table.METRICS[metric] for metric in accuracy),
+                         accuracy, verdict),
                   _block(grid, grid.rows, f"Payload per worker and {time} {until}", cost)]
     else:
-        blocks = [_block(grid, grid.rows, f"Accuracy of the {cells.METRICS[metric]} in %", {metric: text}, verdict)
+        blocks = [_block(grid, grid.rows, f"Accuracy of the {result_table.METRICS[metric]} in %", {metric: text}, verdict)
                   for metric, text in accuracy.items()]
         blocks += [_block(grid, grid.rows, f"{title} {until}", {name: cost[name]})
                    for name, title in (("payload", "Payload per worker"), ("time", time.capitalize()))]
@@ -132,18 +132,19 @@ def brief_block(sweep, grid, last=1):
         return sum(values) / max(1, len(values))
 
     rows = sorted(grid.rows, key=accuracy, reverse=True)
-    block = _block(grid, rows, f"Accuracy of the {cells.METRICS[grid.metric]} in %",
+    block = _block(grid, rows, f"Accuracy of the {result_table.METRICS[grid.metric]} in %",
                    {grid.metric: lambda cell: cell.accuracy_text(grid.metric, last)})
     block.header += ["worst", "sent"]
     for row, texts in zip(rows, block.rows):
-        texts += [_cell_text(strongest(row), text) for text in (lambda cell: cell.accuracy_text("worst", last), cells.Cell.payload_text)]
+        texts += [_cell_text(strongest(row), text)
+                  for text in (lambda cell: cell.accuracy_text("worst", last), result_table.Cell.payload_text)]
     block.notes += [f"worst: the worst worker; sent: mean bytes per worker; both at {grid.skews[-1]}", *notes_of(sweep, grid, last)]
     return block
 
 
 def running_block(all_cases):
     """What a sweep that still runs has to show: the rows that have a number, without verdicts."""
-    grid = cells.Grid(all_cases)
+    grid = result_table.Grid(all_cases)
     rows = [row for row in grid.rows if any(case.run for case in grid.row_cases(row))]
     if grid.without_classes():
         return _loss_block(grid, rows)
@@ -151,7 +152,7 @@ def running_block(all_cases):
 
 
 def _loss_block(grid, rows, verdict=False):
-    return _block(grid, rows, "Loss of the averaged model, last evaluation", {"loss": cells.Cell.loss_text}, verdict)
+    return _block(grid, rows, "Loss of the averaged model, last evaluation", {"loss": result_table.Cell.loss_text}, verdict)
 
 
 def _block(grid, rows, title, numbers, verdict=False):
@@ -162,8 +163,8 @@ def _block(grid, rows, title, numbers, verdict=False):
               *(f"{skew}: {name}" if len(numbers) > 1 else skew for skew in grid.skews for name in numbers)]
     table = [[*(row[column] for column in labels),
               *(_cell_text(grid.cell(row, skew), text) for skew in grid.skews for text in numbers.values()),
-              *([cells.verdict_text(grid.row_cases(row))] if verdict else [])] for row in rows]
-    notes = [] if grid.without_classes() else cells.sampling_notes(case.run.worker_counts for case in grid.cases if case.run)
+              *([result_table.verdict_text(grid.row_cases(row))] if verdict else [])] for row in rows]
+    notes = [] if grid.without_classes() else result_table.sampling_notes(case.run.worker_counts for case in grid.cases if case.run)
     return layout.Block(title, header + ["verdict"] * verdict, table, len(labels), notes)
 
 
@@ -236,7 +237,7 @@ def cost_notes(grid):
 def short_name(case):
     """For a case without a result file, whose case string only the driver knows."""
     options = {"workers": "", "seed": "", **case.options}
-    parts = [options.get(key, "") for key in (*cells.ROW_OPTIONS, "skew")]
+    parts = [options.get(key, "") for key in (*result_table.ROW_OPTIONS, "skew")]
     parts += [f"n{options['workers']}" if options["workers"] else "", f"seed{options['seed']}" if options["seed"] else ""]
     return " ".join(part for part in parts if part)
 

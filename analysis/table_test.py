@@ -7,7 +7,7 @@ import unittest
 
 import numpy as np
 
-from analysis import cells, layout, sweep_cases, table
+from analysis import layout, result_table, sweep_cases, table
 from analysis.example_results import ExampleRuns, case_string
 
 NAN = float("nan")
@@ -15,12 +15,12 @@ NAN = float("nan")
 
 class TableTest(ExampleRuns):
     def one_cell(self, sweep=None):
-        grid = cells.Grid((sweep or self.sweep()).cases)
+        grid = result_table.Grid((sweep or self.sweep()).cases)
         self.assertEqual(len(grid.cells), 1)
         return next(iter(grid.cells.values()))
 
     def text(self, sweep, **more):
-        grid = cells.Grid(sweep.cases, more.pop("metric", "mean"), more.pop("clock", None))
+        grid = result_table.Grid(sweep.cases, more.pop("metric", "mean"), more.pop("clock", None))
         return "\n".join(layout.as_text(block) for block in table.sweep_blocks(sweep, grid, **more))
 
     def test_mean_worst_and_averaged_are_of_the_last_row(self):
@@ -65,16 +65,16 @@ class TableTest(ExampleRuns):
         sweep.targets = {"label:100": 60}
         self.assertRegex(self.text(sweep), r"Payload per worker until .* 80 % \(iid\), 60 % \(label:100\)\n\n.*\nd_psgd +20 MB +10 MB")
         self.assertRegex(self.text(sweep, target=60), r"Payload per worker until .* 60 %\n\n.*\nd_psgd +10 MB +10 MB")
-        wide = layout.as_markdown(table.sweep_blocks(sweep, cells.Grid(sweep.cases), wide=True)[1])
+        wide = layout.as_markdown(table.sweep_blocks(sweep, result_table.Grid(sweep.cases), wide=True)[1])
         self.assertIn("| d_psgd | 20 MB | 16.0 s | 10 MB | 8.0 s |", wide)
 
     def test_tuned_learning_rates_divide_no_row(self):
         for skew, rate in (("iid", "0.1"), ("label:100", "0.05")):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"skew": skew, "lr": rate})
-        self.assertEqual(len(cells.Grid(self.sweep().cases).rows), 1)
+        self.assertEqual(len(result_table.Grid(self.sweep().cases).rows), 1)
         self.assertIn("own learning rate, from 0.05 to 0.1", " ".join(self.text(self.sweep()).split()))
         self.write([[0.1, 0.1], [0.9, 0.9]], {"skew": "iid", "lr": "0.2"})  # an axis of the sweep
-        self.assertEqual(len(cells.Grid(self.sweep().cases).rows), 3)
+        self.assertEqual(len(result_table.Grid(self.sweep().cases).rows), 3)
 
     def test_a_target_reached_on_some_seeds_only(self):
         self.write([[0.1, 0.1], [0.9, 0.9]], {"seed": "1"})
@@ -84,7 +84,7 @@ class TableTest(ExampleRuns):
     def test_nan_accuracy_is_shown_and_never_a_number(self):
         self.write([[0.1, 0.1], [0.9, NAN]])
         cell = self.one_cell()
-        self.assertEqual([cell.accuracy_text(metric) for metric in cells.METRICS], ["nan"] * 4)
+        self.assertEqual([cell.accuracy_text(metric) for metric in result_table.METRICS], ["nan"] * 4)
         self.assertEqual((cell.cost_text(5, "measured"), cell.cost_text(50, "measured")), ("0.0 s", "-"))
 
     def test_a_task_without_classes_shows_its_loss(self):
@@ -109,7 +109,7 @@ class TableTest(ExampleRuns):
         self.write([[0.1, 0.1], [0.9, 0.9]], {"seed": "1"})
         self.write([[0.1, 0.1], [0.2, 0.2]], {"seed": "2"}, verdict="DIVERGED")
         self.assertEqual(self.one_cell().accuracy_text("mean"), "diverged 1/2")
-        self.assertEqual(cells.verdict_text(self.sweep().cases), "DIVERGED 1/2")
+        self.assertEqual(result_table.verdict_text(self.sweep().cases), "DIVERGED 1/2")
 
     def test_a_running_case_stands_in_brackets(self):
         self.write([[0.1, 0.1], [0.5, 0.7]], state="running")
@@ -161,7 +161,7 @@ class TableTest(ExampleRuns):
         text = " ".join(self.text(sweep).split())
         for word in ("missing", "failed", "train: no such file", "not in the sweep file", "label:100"):
             self.assertIn(word, text)
-        self.assertEqual(len(cells.Grid(sweep.cases).rows), 1)  # defaults that only the files state do not open a second row
+        self.assertEqual(len(result_table.Grid(sweep.cases).rows), 1)  # defaults that only the files state do not open a second row
 
     def test_where_the_driver_is_not_built_the_results_are_shown(self):
         self.write([[0.1, 0.1], [0.9, 0.9]])
@@ -175,7 +175,7 @@ class TableTest(ExampleRuns):
         self.write([[0.1, 0.1], [0.9, 0.9]], {"lr": "0.1"})
         sweep = self.sweep({"lr": "0.02"})
         self.assertEqual([case.state for case in sweep.cases], ["MISSING", "PASSED"])
-        self.assertEqual(cells.Grid(sweep.cases).row_options, (*cells.ROW_OPTIONS, "lr"))
+        self.assertEqual(result_table.Grid(sweep.cases).row_options, (*result_table.ROW_OPTIONS, "lr"))
 
     def test_a_corrupt_file_becomes_a_note(self):
         self.write([[0.1, 0.1], [0.9, 0.9]])
@@ -185,12 +185,12 @@ class TableTest(ExampleRuns):
     def test_columns_go_from_even_to_uneven(self):
         for skew in ("label:100", "dirichlet:0.1", "iid", "dirichlet:10", "label:20"):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"skew": skew}, histogram=np.ones((2, 2), dtype=np.int64))
-        self.assertEqual(cells.Grid(self.sweep().cases).skews, ["iid", "dirichlet:10", "dirichlet:0.1", "label:20", "label:100"])
+        self.assertEqual(result_table.Grid(self.sweep().cases).skews, ["iid", "dirichlet:10", "dirichlet:0.1", "label:20", "label:100"])
 
     def test_options_that_differ_within_a_cell_open_rows(self):
         for lr in ("0.1", "0.01"):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"lr": lr})
-        self.assertEqual([row[-1] for row in cells.Grid(self.sweep().cases).rows], ["0.01", "0.1"])
+        self.assertEqual([row[-1] for row in result_table.Grid(self.sweep().cases).rows], ["0.01", "0.1"])
 
     def test_terminal_text_fits_80_columns(self):
         for algorithm, norm, topology in (("all_reduce_sgd", "batch", "complete"), ("relaysgd", "group", "double_binary_trees")):
@@ -211,7 +211,7 @@ class TableTest(ExampleRuns):
     def test_markdown_has_the_three_metrics_of_each_skew_as_columns(self):
         self.write([[0.1, 0.1], [0.9, 0.7]], average=[0.1, 0.85])
         sweep = self.sweep()
-        block = table.sweep_blocks(sweep, cells.Grid(sweep.cases), wide=True)[0]
+        block = table.sweep_blocks(sweep, result_table.Grid(sweep.cases), wide=True)[0]
         lines = layout.as_markdown(block).splitlines()
         self.assertIn("| algorithm | iid: mean | iid: worst | iid: average |", lines)
         self.assertIn("| d_psgd | 80.0 | 70.0 | 85.0 |", lines)
@@ -221,7 +221,7 @@ class TableTest(ExampleRuns):
         sweep = self.sweep()
         self.assertNotIn("top 5", self.text(sweep))
         self.assertRegex(self.text(sweep, metric="top5"), r"Accuracy of the mean worker's top 5 in %[^0-9]*90\.0")
-        lines = layout.as_markdown(table.sweep_blocks(sweep, cells.Grid(sweep.cases, "top5"), wide=True)[0]).splitlines()
+        lines = layout.as_markdown(table.sweep_blocks(sweep, result_table.Grid(sweep.cases, "top5"), wide=True)[0]).splitlines()
         self.assertIn("| d_psgd | 80.0 | 70.0 | 80.0 | 90.0 |", lines)
 
     def test_bad_sweep_files_end_with_one_sentence(self):
@@ -244,14 +244,14 @@ class NumbersTest(unittest.TestCase):
             self.assertEqual(text.count("a"), parts)
 
     def test_bytes(self):
-        self.assertEqual([cells.bytes_text(count) for count in (0, 999, 1000, 12_345_678, 2.5e9)],
+        self.assertEqual([result_table.bytes_text(count) for count in (0, 999, 1000, 12_345_678, 2.5e9)],
                          ["0 B", "999 B", "1 kB", "12.3 MB", "2.5 GB"])
 
     def test_same(self):
-        self.assertTrue(cells.same("0.10", "0.1"))
-        self.assertFalse(cells.same("nan", "0"))
-        self.assertFalse(cells.same(None, "0"))
-        self.assertFalse(cells.same("ring", "chain"))
+        self.assertTrue(result_table.same("0.10", "0.1"))
+        self.assertFalse(result_table.same("nan", "0"))
+        self.assertFalse(result_table.same(None, "0"))
+        self.assertFalse(result_table.same("ring", "chain"))
 
 
 if __name__ == "__main__":

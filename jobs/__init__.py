@@ -1,25 +1,3 @@
-"""Launching of runs, sweeps and tests.
+"""Launchers for runs, sweeps and tests."""
 
-Every Python program of the suite imports this package first. The import shields it from the user's PYTHONPATH and locale.
-"""
-
-import codecs
-import os
-import sys
-
-_ASCII = {"±": "+-", "‡": "!", "†": "+", "→": "->", "↑": "^", "↓": "v", "·": ".", "×": "x", "−": "-", "µ": "u", "θ": "theta", "α": "alpha"}
-
-
-def _to_ascii(error):
-    """Replaces a character that the output's encoding lacks. Undecodable bytes of a path pass through."""
-    character = error.object[error.start]
-    return os.fsencode(character) if "\udc80" <= character <= "\udcff" else _ASCII.get(character, "?"), error.start + 1
-
-
-codecs.register_error("to_ascii", _to_ascii)
-if sys.__stdout__:
-    sys.__stdout__.reconfigure(errors="to_ascii")
-
-# Search PYTHONPATH last: modules of a cluster put a numpy for another Python there.
-_foreign = {os.path.abspath(entry) for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep)} - {os.path.dirname(__path__[0])}
-sys.path.sort(key=_foreign.__contains__)
+import analysis  # shields the program from the user's PYTHONPATH and locale

@@ -1,10 +1,8 @@
-"""Starts build/bin/comm_bench under the MPI launcher that fits it: python jobs/bench_comm.py [--build build] [-np N] OPTIONS"""
+"""Starts build/bin/comm_bench under the MPI launcher that fits it: python -m jobs.bench_comm [--build build] [-np N] OPTIONS"""
 
 import argparse
 import sys
 from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from jobs import launch
 

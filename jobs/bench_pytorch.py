@@ -1,4 +1,4 @@
-"""Training steps beside PyTorch: python jobs/bench_pytorch.py [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
+"""Training steps beside PyTorch: python -m jobs.bench_pytorch [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
 
 The same networks, batch and optimiser, each on one thread, taking turns in one run: build/bin/bench_train --turns and
 jobs/pytorch_steps.py. PyTorch comes into BUILD/pytorch, which is made at the first start.
@@ -13,8 +13,6 @@ import statistics
 import subprocess
 import sys
 from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from jobs import launch
 

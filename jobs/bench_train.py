@@ -1,4 +1,4 @@
-"""Measures what training costs: python jobs/bench_train.py [--build build] [--data DIR] [--only networks,training,...]
+"""Measures what training costs: python -m jobs.bench_train [--build build] [--data DIR] [--only networks,training,...]
 
 Starts build/bin/bench_train in all its modes, each case of memory in processes of its own (a process never forgets its
 peak), and build/bin/train for its start-up. Every line has the requirement and whether it is reached; a missed one is
@@ -11,8 +11,6 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from jobs import launch
 from jobs.launch import run

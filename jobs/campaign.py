@@ -8,6 +8,7 @@ import fcntl
 import math
 import os
 import re
+import runpy
 import shutil
 import sys
 import textwrap
@@ -16,10 +17,11 @@ import types
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from analysis import campaign_lines, cells, layout
-from jobs import campaign_queue, campaign_report, grid, idle, launch, slurm, states, sweep, tune
+from analysis import campaign_lines, case_state, layout, result_table, sweep_file
+from jobs import campaign_queue, campaign_report, idle, launch, slurm, sweep, tune
 from jobs.campaign_programs import RESULTS, SOURCES, NoProgram, Programs, git
 from jobs.campaign_run import CampaignRun, missing_data
 
@@ -38,7 +40,7 @@ class Control:
             raise tune.Interrupted
 
     def say(self, text):
-        self.display.keep(*textwrap.wrap(grid.relative(text), layout.WIDTH, subsequent_indent="  ", break_on_hyphens=False,
+        self.display.keep(*textwrap.wrap(sweep_file.relative(text), layout.WIDTH, subsequent_indent="  ", break_on_hyphens=False,
                                          break_long_words=False))
 
     def fail(self, text):
@@ -54,7 +56,7 @@ class Control:
             pass
         except NoProgram:
             raise
-        except (grid.SweepError, launch.LaunchError) as error:
+        except (sweep_file.SweepError, launch.LaunchError) as error:
             if not self.signal:  # Ctrl-C also ends the driver's short queries
                 self.fail(f"{name}: {error}")
 
@@ -78,7 +80,7 @@ class QueueTuner(tune.Tuner):
             self.campaign.for_slurm += [(self._trial(other), False) for other in nearby if self.campaign.fits(case, 1)]
         self.campaign.complete(trial, case, 1)
         run = trial.read()
-        return cells.Case(run.config, run.case, run.verdict, run)
+        return result_table.Case(run.config, run.case, run.verdict, run)
 
     def choose(self, owner, choice):
         super().choose(owner, choice)
@@ -97,10 +99,10 @@ class Campaign:
         self.programs = Programs(lines, train, options.build, control)
         self.checked = self.programs.head if options.check else None
         if options.check and (not self.checked or git("status", "--porcelain", "--", *SOURCES)):
-            raise grid.SweepError("CHECK=1 builds today's sources from git; commit them first")
+            raise sweep_file.SweepError("CHECK=1 builds today's sources from git; commit them first")
         self.cores, self.running = launch.cores(), {}  # {task: its cores}
         self.seen, self.too_long, self.skipped, self.for_slurm = set(), set(), set(), []
-        self.in_slurm = {stem for folder in RESULTS.glob("*") for stem in states.slurm_queue(folder) or ()}
+        self.in_slurm = {stem for folder in RESULTS.glob("*") for stem in case_state.slurm_queue(folder) or ()}
         self.pool, self.paused = futures.ThreadPoolExecutor(self.cores), False
         self.parts = list(self.read_parts(options.items.replace(",", " ").split(), options.set))
 
@@ -108,13 +110,13 @@ class Campaign:
         """Yields the Parts of these items, or of all. A part that cannot be read is reported and left out."""
         known = sorted({str(part["item"]) for part in self.queue["part"]})
         for item in set(items) - set(known):
-            raise grid.SweepError(f"the queue has no item '{item}', only {', '.join(known)}")
+            raise sweep_file.SweepError(f"the queue has no item '{item}', only {', '.join(known)}")
         for table in (table for table in self.queue["part"] if str(table["item"]) in (items or known)):
             file = None
             try:
-                file = grid.SweepFile(ROOT / table["sweep"], self.programs.train, ["device=host", *overrides])
+                file = sweep_file.SweepFile(ROOT / table["sweep"], self.programs.train, ["device=host", *overrides])
                 yield campaign_queue.Part(table, file)
-            except (grid.SweepError, re.error) as error:
+            except (sweep_file.SweepError, re.error) as error:
                 if not file or self.has_data(table["item"], file.defaults | file.above):  # naming a published split needs the labels
                     self.control.fail(f"item {table['item']}, {table['sweep']}: {error}")
 
@@ -237,7 +239,7 @@ class Campaign:
             groups[run.folder, is_long][run.case.stem] = run.case
             run.cost_file.unlink(missing_ok=True)  # the job would not update it
         for (folder, is_long), cases in groups.items():
-            now = states.Folder(folder)
+            now = case_state.Folder(folder)
             for stem, (state, reason) in zip(cases, map(now.state, cases)):
                 if state == "FAILED":
                     self.control.fail(f"{cases[stem].text}: {reason}")
@@ -258,7 +260,7 @@ def run(options, control):
         try:
             fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except (BlockingIOError, PermissionError):
-            raise grid.SweepError(f"a campaign is already running in this clone ({Path(lock.name).read_text()})") from None
+            raise sweep_file.SweepError(f"a campaign is already running in this clone ({Path(lock.name).read_text()})") from None
         lock.truncate(0)
         print(f"process {os.getpid()} on {os.uname().nodename}", end="", file=lock, flush=True)
         # A copy of the driver is safe from rebuilds. It looks for data sets in ../share.
@@ -290,7 +292,7 @@ def main(arguments):
     launch.catch_signals()
     try:
         run(options, control)
-    except (grid.SweepError, launch.LaunchError, OSError) as error:
+    except (sweep_file.SweepError, launch.LaunchError, OSError) as error:
         print(f"campaign: {error}", file=sys.stderr)
         return 1
     return sweep.exit_code(control.signal) if control.signal else int(control.failures > 0)

@@ -10,10 +10,10 @@ import time
 import unittest
 from pathlib import Path
 
-from analysis import campaign_lines
-from jobs import grid, launch
+from analysis import campaign_lines, sweep_file
+from jobs import launch
 
-TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", grid.ROOT / "build")).resolve() / "bin/train"
+TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", sweep_file.ROOT / "build")).resolve() / "bin/train"
 MAKEFILE = 'build/bin/train: bench/train.sh\n\tmkdir -p $(@D)\n\techo "MARCH=$(MARCH) NVCC=$(NVCC)" >build/flags\n\tinstall $< $@\n'
 SWEEP = 'name = "{}"\nreason = "test"\n[defaults]\ndataset = "quadratics"\nworkers = 4\nmomentum = 0\nepochs = 20\n[[grid]]\n{}\n'
 
@@ -40,8 +40,9 @@ class InARepository(unittest.TestCase):
         if not shutil.which("git"):
             self.skipTest("git is not installed")
         for name in ("jobs", "analysis"):
-            shutil.copytree(grid.ROOT / name, self.root / name, ignore=shutil.ignore_patterns("*_test*", "sweeps", "claims", "tables"))
-        shutil.copy(grid.ROOT / ".gitignore", self.root)
+            shutil.copytree(sweep_file.ROOT / name, self.root / name,
+                            ignore=shutil.ignore_patterns("*_test*", "sweeps", "claims", "tables"))
+        shutil.copy(sweep_file.ROOT / ".gitignore", self.root)
         self.write("Makefile", MAKEFILE)
         self.git("init")
         self.first = self.revise()

@@ -7,21 +7,21 @@ import shutil
 import subprocess
 import threading
 
-from analysis import campaign_lines
-from jobs import grid, idle, launch
+from analysis import campaign_lines, sweep_file
+from jobs import idle, launch
 
 MARCH = "x86-64-v3" if platform.machine() == "x86_64" else "native"
 SOURCES = ["Makefile", "jobs/setup/build.mk", "bench", "comm", "kernels", "partitions", ":!*.md", ":!*.py"]
-RESULTS = grid.ROOT / "results/runs/campaign"  # with a folder for each revision
+RESULTS = sweep_file.ROOT / "results/runs/campaign"  # with a folder for each revision
 CHECKPOINTS = campaign_lines.PATH.parent / "checkpoints"  # likewise, but tracked
 SHORT = 12  # digits of a revision in folder names and messages
 
 
-class NoProgram(grid.SweepError):
+class NoProgram(sweep_file.SweepError):
     """A revision cannot be built, so the queue cannot go on."""
 
 
-def git(*words, folder=grid.ROOT):
+def git(*words, folder=sweep_file.ROOT):
     """Returns the output of a git command, or None if it fails."""
     done = shutil.which("git") and subprocess.run(["git", "--no-optional-locks", "-C", folder, *words], capture_output=True)
     return os.fsdecode(done.stdout).strip() if done and done.returncode == 0 else None
@@ -33,7 +33,7 @@ class Programs:
     def __init__(self, lines, train, build, control):
         self.train, self.folder, self.control = train, build / "campaign", control
         self.lock, self.known_options = threading.Lock(), {}
-        head = git("rev-parse", "--verify", "HEAD") if (grid.ROOT / ".git").exists() else None
+        head = git("rev-parse", "--verify", "HEAD") if (sweep_file.ROOT / ".git").exists() else None
         begun = sorted([*RESULTS.glob("*/*.checkpoint"), *RESULTS.glob("*/slurm")], key=os.path.getmtime)
         names = [path.parent.name for path in sorted(CHECKPOINTS.glob("*/*.checkpoint"))]
         names += [path.parent.name for path in begun if git("merge-base", "--is-ancestor", path.parent.name, "HEAD") is not None]
@@ -49,13 +49,14 @@ class Programs:
     def build(self, revision):
         """Returns the build folder of a revision, after bringing it up to date once. Raises NoProgram."""
         if not self.head:
-            raise NoProgram(f"the campaign builds committed revisions, but git finds none in {grid.ROOT}; use a clone, not an archive")
+            raise NoProgram(f"the campaign builds committed revisions, but git finds none in {sweep_file.ROOT}; "
+                            "use a clone, not an archive")
         tree = self.folder / revision[:SHORT]
         with self.lock:
             if revision not in self.known_options or not (tree / "build/bin/train").exists():
                 self._check_out(revision, tree)
                 self._make(tree)
-                self.known_options[revision] = grid.option_names(tree / "build/bin/train")
+                self.known_options[revision] = sweep_file.option_names(tree / "build/bin/train")
         return tree / "build"
 
     def _check_out(self, revision, tree):
@@ -65,12 +66,12 @@ class Programs:
         if not (tree / ".git").exists() or git("diff", revision, "--", folder=tree) != "":
             shutil.rmtree(tree, ignore_errors=True)
             if git("worktree", "add", "--force", "--force", "--detach", tree, revision) is None:
-                raise NoProgram(f"'git worktree add --detach {grid.relative(tree)} {tree.name}' failed")
+                raise NoProgram(f"'git worktree add --detach {sweep_file.relative(tree)} {tree.name}' failed")
 
     def _make(self, tree):
         log = tree.with_suffix(".log")
         if not (tree / "build/bin/train").exists():
-            self.control.say(f"building {grid.relative(tree)} for {MARCH}")
+            self.control.say(f"building {sweep_file.relative(tree)} for {MARCH}")
         environment = {name: value for name, value in launch.environment().items() if not name.startswith(("MAKE", "MFLAGS"))}
         command = ["make", f"-j{launch.cores()}", "BUILD=build", f"MARCH={MARCH}", "NVCC=", "SANITIZE=", "build/bin/train"]
         make = idle.Process(command, log, environment, tree)
@@ -78,12 +79,12 @@ class Programs:
         launch.end(make.process, grace=2)
         self.control.raise_if_stopped()
         if make.process.returncode:
-            raise NoProgram(f"revision {tree.name} does not build; see {grid.relative(log)}")
+            raise NoProgram(f"revision {tree.name} does not build; see {sweep_file.relative(log)}")
 
     def pin(self, case, only=None):
-        """Returns the first revision that accepts a case, and the grid.Case in that revision's words. `only` names the one to try.
+        """Returns the first revision that accepts a case, and the sweep_file.Case in that revision's words. `only` names the one to try.
 
-        Raises grid.SweepError if there is none.
+        Raises sweep_file.SweepError if there is none.
         """
         for revision in [only] if only else self.revisions:
             build = self.build(revision)
@@ -91,12 +92,12 @@ class Programs:
             spellings = [{name: value for name, value in options.items() if name in known}
                          for stated in (case.options, campaign_lines.as_options(case.config) | case.options)  # defaults may have changed
                          for options in campaign_lines.spellings(stated)]
-            for options, answer in zip(spellings, grid.show_configs(build / "bin/train", list(map(grid.arguments, spellings)))):
-                if isinstance(answer, grid.SweepError):
+            for options, answer in zip(spellings, sweep_file.show_configs(build / "bin/train", list(map(sweep_file.arguments, spellings)))):
+                if isinstance(answer, sweep_file.SweepError):
                     continue
                 text, build_hash, config = answer
                 # An option that the revision lacks must have its default value.
                 if config == case.config or campaign_lines.present_names(self.train, [campaign_lines.renamed(config)]) == [case.text]:
-                    return revision, grid.Case(text, options, config, build_hash, build=build)
-        raise grid.SweepError(f"revision {only[:SHORT]} does not accept this case" if only
+                    return revision, sweep_file.Case(text, options, config, build_hash, build=build)
+        raise sweep_file.SweepError(f"revision {only[:SHORT]} does not accept this case" if only
                               else "no committed revision accepts this case; commit the sources that it needs")

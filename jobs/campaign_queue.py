@@ -7,26 +7,26 @@ import math
 import re
 import statistics
 
-from analysis import campaign_lines, papers
-from jobs import grid
+from analysis import campaign_lines, papers, sweep_file
 
-PATH = grid.ROOT / "jobs/campaign.toml"
+PATH = sweep_file.ROOT / "jobs/campaign.toml"
 SETTINGS = {"repeat-one-in": int, "long-hours": (int, float), "checkpoint-minutes": (int, float), "part": list}
 PART = {"item": int, "sweep": str, "only": str, "tune": bool}
 PLATFORM = ("cpu", "instruction_set", "compiler", "onednn")  # one revision may round differently when these differ
 
 
 def load():
-    """Returns the checked queue file. Raises grid.SweepError."""
+    """Returns the checked queue file. Raises sweep_file.SweepError."""
     def check(table, kinds):
         for name in table.keys() - kinds:
-            raise grid.unknown(f"key in {grid.relative(PATH)}", name, list(kinds))
+            raise sweep_file.unknown(f"key in {sweep_file.relative(PATH)}", name, list(kinds))
         for name, kind in kinds.items():
             if not isinstance(value := table.get(name), kind) or (type(value) in (int, float) and value <= 0):
-                raise grid.SweepError(f"{grid.relative(PATH)}: '{name}' " + ("is missing" if value is None else f"cannot be {value!r}"))
+                raise sweep_file.SweepError(f"{sweep_file.relative(PATH)}: '{name}' "
+                                            + ("is missing" if value is None else f"cannot be {value!r}"))
         return table
 
-    queue = check(grid.read_toml(PATH), SETTINGS)
+    queue = check(sweep_file.read_toml(PATH), SETTINGS)
     return queue | {"part": [check({"only": "", "tune": True, **part}, PART) for part in queue["part"]]}
 
 
@@ -37,7 +37,7 @@ class Part:
         self.item, self.table, self.file = table["item"], table, file
         self.refresh()
         if not self.cases and not self.untuned:
-            raise grid.SweepError(f"no case matches '{table['only']}'")
+            raise sweep_file.SweepError(f"no case matches '{table['only']}'")
 
     def refresh(self):
         """Reads the learning rates again."""
@@ -60,13 +60,13 @@ class Ledger:
     """The lines of the CSV, by the case string that the present driver `train` gives them."""
 
     def __init__(self, lines, train, repeat_one_in):
-        self.repeat_one_in, self.costs = repeat_one_in, grid.read_toml(papers.COSTS)
+        self.repeat_one_in, self.costs = repeat_one_in, sweep_file.read_toml(papers.COSTS)
         self.lines, self.speeds, self.main_revisions = {}, collections.defaultdict(list), []
         configs = [campaign_lines.run_of(line).config for line in lines]
         for number, (line, config, name) in enumerate(zip(lines, configs, campaign_lines.present_names(train, configs)), 2):
-            if isinstance(name, grid.SweepError):
-                raise grid.SweepError(f"the driver rejects line {number} of {grid.relative(campaign_lines.PATH)} ({name}); "
-                                      f"renamed options belong in {grid.relative(campaign_lines.RENAMED)}")
+            if isinstance(name, sweep_file.SweepError):
+                raise sweep_file.SweepError(f"the driver rejects line {number} of {sweep_file.relative(campaign_lines.PATH)} ({name}); "
+                                      f"renamed options belong in {sweep_file.relative(campaign_lines.RENAMED)}")
             self.add(name, config, line)
 
     def add(self, name, config, line):
@@ -114,7 +114,7 @@ class Ledger:
         return float(config["epochs"].removesuffix("steps")) * int(config["workers"]) if math.isnan(samples) else samples
 
     def estimate(self, config):
-        """Returns the core-seconds of a case: from similar lines, else from jobs/training_costs.toml, else NaN."""
+        """Returns the core-seconds of a case: from similar lines, else from analysis/training_costs.toml, else NaN."""
         if speeds := next(filter(None, map(self.speeds.get, self._kinds(config))), None):
             return statistics.median(speeds[-20:]) * self._size(config)
         _, operations, seconds = papers.work([config], self.costs)

@@ -4,8 +4,7 @@ import collections
 import math
 import shlex
 
-from analysis import campaign_lines, cells, claims, layout
-from jobs import grid
+from analysis import campaign_lines, claims, layout, result_table, sweep_file
 from jobs.campaign_programs import SHORT, git
 
 TRIALS = 4  # the fewest runs in a search for a learning rate
@@ -42,7 +41,7 @@ def _numbers(runs):
     """Returns the metric by which two runs of a case are compared, and its two values. Quadratics are compared by logarithms."""
     if "lowest_loss" not in runs[0].model:
         return "accuracy in points", *(claims.number_of(run, "accuracy") for run in runs)
-    steps = [run.steps_to_optimum(cells.SUBOPTIMALITY) for run in runs]
+    steps = [run.steps_to_optimum(result_table.SUBOPTIMALITY) for run in runs]
     if min(steps) < math.inf or any(run.diverged for run in runs):
         return "log steps", *(math.log(max(1, min(run.rows["step"][-1], count))) for run, count in zip(runs, steps))
     return "log excess loss", *(math.log(run.rows["loss_of_average"][-1] - float(run.model["lowest_loss"])) for run in runs)
@@ -82,5 +81,5 @@ def show(campaign):
     if control.must_stop():
         control.say("stopped; the same command continues")
     paths = dict.fromkeys([campaign_lines.PATH.parent, *(part.file.tuned_path for part in campaign.parts)])
-    if changed := [grid.relative(path) for path in paths if git("status", "--porcelain", "--", path)]:
+    if changed := [sweep_file.relative(path) for path in paths if git("status", "--porcelain", "--", path)]:
         control.display.keep("to keep these results, commit them:", *(f"  git add {shlex.quote(path)}" for path in changed))

@@ -11,8 +11,8 @@ import tempfile
 import threading
 from pathlib import Path
 
-from analysis import campaign_lines, results_file
-from jobs import file_names, grid, idle, launch, states
+from analysis import campaign_lines, case_state, file_names, results_file, sweep_file
+from jobs import idle, launch
 from jobs.campaign_programs import CHECKPOINTS, RESULTS, SHORT
 
 GRACE = 20  # seconds for a last checkpoint
@@ -32,7 +32,7 @@ def missing_data(train, dataset, data):
     """Returns how to get a data set that the driver cannot find, or None. The impossible hold-out ends the driver after its search."""
     options = {"dataset": dataset, "data": data, "holdout": 2**31 - 1, "out": f"{launch.process_folder()}/"}
     with single_rank_environment() as environment:
-        said = subprocess.run([train, *grid.arguments(options)], env=environment, capture_output=True, errors="replace").stderr
+        said = subprocess.run([train, *sweep_file.arguments(options)], env=environment, capture_output=True, errors="replace").stderr
     advice = re.search(r"(\w+ is missing) in .* --data, or (.*?)(, which|$)", said, re.MULTILINE)
     return advice and f"{advice[1]}; {advice[2]}"
 
@@ -47,7 +47,7 @@ def _step(checkpoint):
 
 
 class CampaignRun:
-    """A pinned grid.Case on its revision. `prefix` tells it from other runs of the case."""
+    """A pinned sweep_file.Case on its revision. `prefix` tells it from other runs of the case."""
 
     def __init__(self, revision, case, prefix):
         self.revision, self.case = revision, case
@@ -79,11 +79,11 @@ class CampaignRun:
             return {}
 
     def execute(self, cores, is_long, checkpoint_minutes, control):
-        """Runs to the end. Raises tune.Interrupted after a stop, and grid.SweepError after a failure."""
+        """Runs to the end. Raises tune.Interrupted after a stop, and sweep_file.SweepError after a failure."""
         ranks = min(cores, int(self.case.config["workers"]))
         # Without --patience 0, ranks would take a long pause for a hang.
         options = {"patience": 0, "checkpoint-every": checkpoint_minutes, "threads": cores // ranks}
-        command = self.case.program(self.folder) + grid.arguments(options)
+        command = self.case.program(self.folder) + sweep_file.arguments(options)
         if ranks > 1:
             command = launch.find_launcher(self.case.train).start(command, ranks, bind=False, threads=cores // ranks)
         saved = self.checkpoint(self.folder)
@@ -102,7 +102,7 @@ class CampaignRun:
                         self.remove(self.tracked, keep=(latest.name, self.cost_file.name))
 
         with single_rank_environment() if ranks == 1 else contextlib.nullcontext(launch.environment()) as environment:
-            running = idle.Process(command, self.log, environment, grid.ROOT, forks=ranks > 1)
+            running = idle.Process(command, self.log, environment, sweep_file.ROOT, forks=ranks > 1)
             try:
                 running.watch(control.must_stop, lambda: save(running.core_seconds()))
                 seconds = running.core_seconds()
@@ -115,16 +115,16 @@ class CampaignRun:
         save(seconds)
         if not self.result.exists():
             control.raise_if_stopped()
-            code, said = running.process.returncode, states.sentence(self.log.read_text(errors="replace").splitlines())
-            raise grid.SweepError(f"{said if said and code > 0 else f'exit code {code}'}; log: {self.log}")
+            code, said = running.process.returncode, case_state.sentence(self.log.read_text(errors="replace").splitlines())
+            raise sweep_file.SweepError(f"{said if said and code > 0 else f'exit code {code}'}; log: {self.log}")
 
     def read(self):
-        """Returns the results_file.Run. Raises grid.SweepError."""
+        """Returns the results_file.Run. Raises sweep_file.SweepError."""
         try:
             with _reading:
                 return results_file.read_run(self.result)
         except results_file.UnreadableResult as error:
-            raise grid.SweepError(f"{error}; remove it from {self.folder}") from None
+            raise sweep_file.SweepError(f"{error}; remove it from {self.folder}") from None
 
     def line(self):
         """Returns the line for the CSV. A Slurm job leaves no cost file, so its wall time counts."""

@@ -8,8 +8,8 @@ import subprocess
 import sys
 import unittest
 
-from analysis import campaign_lines
-from jobs import campaign_programs, campaign_queue, campaign_run, grid, launch
+from analysis import campaign_lines, sweep_file
+from jobs import campaign_programs, campaign_queue, campaign_run, launch
 from jobs.campaign_fixture import TRAIN, InARepository, wait_for
 
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
@@ -49,7 +49,7 @@ class Queue(InARepository):
         self.campaign(code=1)
         self.write("mended", "")
         self.assertIn("git add jobs/1.rates.toml", self.campaign())
-        rate, = grid.read_toml(self.root / "jobs/1.rates.toml").values()
+        rate, = sweep_file.read_toml(self.root / "jobs/1.rates.toml").values()
         self.assertIn(f"lr={rate}", self.lines("case")[0])
         self.assertEqual(len(re.findall(r"build/campaign/.*--seed 9 --lr 0.4 ", (self.root / "calls").read_text())), 1)
         self.assertEqual(list(self.root.glob("results/runs/campaign/*/tune-*")), [])
@@ -196,6 +196,6 @@ class CommittedQueue(unittest.TestCase):
         if advice := campaign_run.missing_data(TRAIN, "fashion_mnist", False):
             self.skipTest(advice)
         for table in campaign_queue.load()["part"]:
-            part = campaign_queue.Part(table, grid.SweepFile(grid.ROOT / table["sweep"], TRAIN))
+            part = campaign_queue.Part(table, sweep_file.SweepFile(sweep_file.ROOT / table["sweep"], TRAIN))
             for case in [*part.cases, *(case for *_, case in part.untuned)]:
                 self.assertTrue(case.config["model"] == "quadratics" or ledger.estimate(case.config) > 0, case.text)

@@ -11,6 +11,7 @@ import argparse
 import multiprocessing
 import os
 import resource
+import runpy
 import signal
 import sys
 import threading
@@ -19,10 +20,11 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from analysis import claims, claims_figure, sweep_cases
-from jobs import grid, launch, sweep, tune
+from analysis import claims, claims_figure, sweep_cases, sweep_file
+from jobs import launch, sweep, tune
 
 USUAL = 11  # seconds of a core that a run takes, where the table of runs is empty
 SEARCH = 4  # a learning rate costs as much as so many runs of its case
@@ -55,7 +57,7 @@ def end_with_parent():
 def begin_process(folder, again):
     """Each process of the pool has a runner of its own, and ends the run it is at when a signal comes."""
     global runner
-    runner = sweep.Runner(grid.Sweep("claims", ranks=1), folder, Quiet(), "" if again else None)
+    runner = sweep.Runner(sweep_file.Sweep("claims", ranks=1), folder, Quiet(), "" if again else None)
     runner.catch_signals()
     threading.Thread(target=end_with_parent, daemon=True).start()
     runner.stop = runner.stop or stopped  # it may have come since this process was forked
@@ -85,7 +87,7 @@ def choose_rate(file, owner, choice):
             tuner.choose(owner, choice)
     except tune.Interrupted:
         pass
-    except grid.SweepError as error:
+    except sweep_file.SweepError as error:
         return None, f"{file.path}: {owner}: {error}"
     return None, ""
 
@@ -126,11 +128,11 @@ def expected(case, rows):
 
 
 def read_claim(path, train, overrides, guess=False):
-    return claims.Claim(path, grid.load(path), grid.read(path, train, overrides, guess).cases)
+    return claims.Claim(path, sweep_file.load(path), sweep_file.read(path, train, overrides, guess).cases)
 
 
 def missing_runs(found, rows, again):
-    """{case string: (its grid.Case, names of the numbers that are wanted of it)} of what the table of runs lacks."""
+    """{case string: (its sweep_file.Case, names of the numbers that are wanted of it)} of what the table of runs lacks."""
     missing = {}
     for claim in found:
         for text, names in claim.numbers_needed().items():
@@ -151,7 +153,7 @@ def main(arguments):
     options = parser.parse_args(arguments)
     try:
         return act(options)
-    except (grid.SweepError, launch.LaunchError) as error:
+    except (sweep_file.SweepError, launch.LaunchError) as error:
         print(f"claims: {error}", file=sys.stderr)
         return 1
 
@@ -160,10 +162,10 @@ def act(options):
     train, results, display = (Path(options.build) / "bin/train").resolve(), Path(options.results).resolve(), sweep.Display()
     table, known = results / "summaries/claims.csv", claims.files(options.files)
     if unknown := set(options.names) - set(known):
-        raise grid.SweepError(f"there is no claim '{min(unknown)}'; there are {', '.join(known)}")
+        raise sweep_file.SweepError(f"there is no claim '{min(unknown)}'; there are {', '.join(known)}")
     paths = [known[name] for name in options.names or known]
     found = [read_claim(path, train, options.set, guess=True) for path in paths]
-    files = [grid.SweepFile(path, train, options.set) for path in paths]
+    files = [sweep_file.SweepFile(path, train, options.set) for path in paths]
     rows, searches = claims.read_rows(table), [file.untuned() for file in files]
     runs = missing_runs(found, rows, options.again)
     if runs:

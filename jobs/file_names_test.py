@@ -5,9 +5,9 @@ import subprocess
 import unittest
 from unittest import mock
 
-from jobs import file_names, grid, states
+from analysis import case_state, file_names, sweep_file
 from jobs.sweep_test import FakeDriver, stem
-from jobs.train_cli_test import TrainTest, small  # needs "bin/train"
+from jobs.end_to_end.train_cli_test import TrainTest, small  # needs "bin/train"
 
 CASE = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1"
 LONG_STEM = "train_fashion_mnist_lenet_group_ring_n16_iid_d_psgd_seed1"
@@ -49,16 +49,16 @@ class SweepNamesTest(FakeDriver):
         for earlier in (stem("iid"), LONG_STEM):
             for suffix in ("running.h5", "step-7.checkpoint", "log"):
                 (path := self.root / f"{earlier}.{suffix}").touch()
-                self.assertEqual(states.Folder(self.root).find(grid.Case(CASE, {})), earlier)
+                self.assertEqual(case_state.Folder(self.root).find(sweep_file.Case(CASE, {})), earlier)
                 path.unlink()
-            with mock.patch.object(states, "slurm_queue", return_value={earlier: ("7_1", "PENDING")}):
-                self.assertEqual(states.Folder(self.root).find(grid.Case(CASE, {})), earlier)
+            with mock.patch.object(case_state, "slurm_queue", return_value={earlier: ("7_1", "PENDING")}):
+                self.assertEqual(case_state.Folder(self.root).find(sweep_file.Case(CASE, {})), earlier)
 
     def test_cases_with_the_same_digits_are_kept_apart(self):
         self.write('[[grid]]\nskew = ["iid", "label"]\n')
         (self.root / "iid-00000000.h5").touch()
         with mock.patch.object(file_names, "digits", return_value="00000000"):
-            now, cases = states.Folder(self.root), grid.read(self.file, self.bin / "train").cases
+            now, cases = case_state.Folder(self.root), sweep_file.read(self.file, self.bin / "train").cases
             self.assertEqual([now.state(now.find(case))[0] for case in cases], ["COMPLETE", "MISSING"])
 
 

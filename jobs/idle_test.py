@@ -11,7 +11,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jobs import grid, idle, launch
+from analysis import sweep_file
+from jobs import idle, launch
 from jobs.campaign_fixture import wait_for
 
 
@@ -35,7 +36,7 @@ class Background(unittest.TestCase):
         wait_for(lambda: all(f"State:\t{state}" in Path(f"/proc/{pid}/status").read_text() for pid in self.members))
 
     def start(self, *command):
-        process = subprocess.Popen(command, cwd=grid.ROOT, env=os.environ | {"SKEWBENCH_PAUSE_LOCK": str(idle.LOCK)})
+        process = subprocess.Popen(command, cwd=sweep_file.ROOT, env=os.environ | {"SKEWBENCH_PAUSE_LOCK": str(idle.LOCK)})
         self.stack.enter_context(process)
         self.stack.callback(process.kill)
         return process

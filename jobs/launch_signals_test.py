@@ -11,7 +11,7 @@ import time
 import unittest
 from pathlib import Path
 
-from train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
 
 ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "100000"}
 SWEEP = 'name = "endless"\nreason = "A test."\n{}[defaults]\n' + "".join(f'{name} = "{value}"\n' for name, value in ENDLESS.items())

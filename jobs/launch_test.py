@@ -10,8 +10,8 @@ from pathlib import Path
 from unittest import mock
 
 import h5py
-import launch
-from train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+from jobs import launch
+from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
 
 CPUS = sorted(os.sched_getaffinity(0))
 ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}

@@ -6,7 +6,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import lint
+from jobs import lint
 
 HOME = "/ho" "me/somebody/data"
 UNOWNED = "TO" "DO"

@@ -11,8 +11,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import launch
-import slurm_on_host
+from jobs import launch, slurm_on_host
 
 CHECKS = Path(__file__).resolve().parent / "reframe"
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD", CHECKS.parents[1] / "build")).resolve()

@@ -15,6 +15,7 @@ import argparse
 import collections
 import os
 import re
+import runpy
 import signal
 import subprocess
 import sys
@@ -26,7 +27,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
 from jobs import launch
 
@@ -171,7 +173,7 @@ def find_runs(root, build, full, cuda):
         else:
             runs += program_runs(name, build / "tests" / name, root / f"{name}.cc", full)
     runs += cuda_runs(root, build, full, cuda)
-    for source in sorted(path for folder in ("jobs", "analysis", "partitions") for path in root.glob(f"{folder}/*_test.py")):
+    for source in sorted(path for folder in ("jobs", "analysis", "partitions") for path in (root / folder).rglob("*_test.py")):
         module = ".".join(source.relative_to(root).with_suffix("").parts)
         runs.append(Run(str(source.relative_to(root)), [sys.executable, str(ROOT / "jobs/unittest_lines.py"), module], source=source))
     return runs
@@ -220,7 +222,7 @@ class Runner:
         os.chmod(temporary, 0o711)  # root's tests of permissions are another user
         self.environment = {
             **launch.environment(),
-            "PYTHONPATH": os.pathsep.join([str(root), str(root / "jobs")]),
+            "PYTHONPATH": str(root),
             "TMPDIR": temporary,
             "SKEWBENCH_BUILD": str(build),
             "SKEWBENCH_TEST_FULL": "",

@@ -13,16 +13,19 @@ import itertools
 import math
 import os
 import re
+import runpy
 import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from jobs import grid, launch, states
-from jobs.grid import relative
+from analysis import case_state, sweep_file
+from analysis.sweep_file import relative
+from jobs import launch
 
 OPTIONS = {"partition": "", "account": "", "nodes": 1, "ranks-per-node": 1, "threads-per-rank": 1, "gpus-per-rank": 0, "binding": "core",
            "modules": [], "time": "", "launcher": "mpirun", "at-once": 0, "march": "", "sbatch": [], "cases-per-node": 0,
@@ -49,25 +52,25 @@ per_job={per_job} ranks={ranks} gpus={gpus}
 
 
 def read_cluster(path):
-    """The options of a cluster file, with defaults for those that it leaves out. Raises grid.SweepError."""
-    table = grid.read_toml(path)
+    """The options of a cluster file, with defaults for those that it leaves out. Raises sweep_file.SweepError."""
+    table = sweep_file.read_toml(path)
     for name, value in table.items():
         if name not in OPTIONS:
-            raise grid.unknown(f"option in {path}", name, list(OPTIONS))
+            raise sweep_file.unknown(f"option in {path}", name, list(OPTIONS))
         kind = type(OPTIONS[name])
         if type(value) is not kind or (kind is int and value < 0) or (kind is list and not all(isinstance(item, str) for item in value)):
-            raise grid.SweepError(f"{path}: '{name}' must be {KINDS[kind]}, not {value!r}")
+            raise sweep_file.SweepError(f"{path}: '{name}' must be {KINDS[kind]}, not {value!r}")
     if not table.get("time"):
-        raise grid.SweepError(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
+        raise sweep_file.SweepError(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
     cluster = OPTIONS | table
     for name in ("nodes", "ranks-per-node", "threads-per-rank"):
         if not cluster[name]:
-            raise grid.SweepError(f"{path}: '{name}' must be at least 1, not 0")
+            raise sweep_file.SweepError(f"{path}: '{name}' must be at least 1, not 0")
     needed, present = cluster["gb-per-case"], cluster["gb-per-node"]
     if (needed or present) and not 0 < needed <= present:
-        raise grid.SweepError(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({present})")
+        raise sweep_file.SweepError(f"{path}: 'gb-per-case' ({needed}) must be from 1 to 'gb-per-node' ({present})")
     if needed and (option := re.search(r"--mem(?!-bind)\S*", " ".join(cluster["sbatch"]))):
-        raise grid.SweepError(f"{path}: 'gb-per-case' and {option[0]} both set a job's memory; remove one")
+        raise sweep_file.SweepError(f"{path}: 'gb-per-case' and {option[0]} both set a job's memory; remove one")
     return cluster
 
 
@@ -96,7 +99,7 @@ def shape(case, cluster, ranks):
 
 def capacity(case, cluster, nodes, ranks):
     """The number of cases like this one, with `ranks` ranks on each of `nodes` nodes, that one job can run side by side."""
-    measures_time = grid.variant(case.config)
+    measures_time = sweep_file.variant(case.config)
     unknown_gpus = case.config.get("device") == "cuda" and not cluster["gpus-per-rank"]
     if nodes > 1 or measures_time or unknown_gpus or fixed_amount(cluster):
         return 1
@@ -162,7 +165,8 @@ def prepare(name, cases, cluster, folder, most_ranks):
                 header = HEADER.format(login=" -l" if cluster["modules"] else "", name=name, jobs=jobs, per_job=per_job, ranks=on_node,
                                        at_once=f"%{cluster['at-once'] // per_job}" if cluster["at-once"] else "",
                                        resources=resources(cluster, nodes, on_node, per_job), gpus=on_node * cluster["gpus-per-rank"],
-                                       root=shlex.quote(str(grid.WORK)), folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
+                                       root=shlex.quote(str(sweep_file.WORK)),
+                                       folder=shlex.quote(relative(folder / "slurm").replace("%", "%%")),
                                        cases=shlex.quote(relative(listed)),
                                        modules=f"module load {shlex.join(cluster['modules'])}\n" if cluster["modules"] else "")
                 return header + (ROOT / "jobs/slurm_job.sh").read_text()
@@ -180,27 +184,27 @@ def submit(script, after):
     try:
         done = subprocess.run(["sbatch", "--parsable", *options, *wait, str(script)], env=environment, capture_output=True, text=True)
     except OSError as error:
-        raise grid.SweepError(f"sbatch cannot be started ({error.strerror}): is this a login node of the cluster?") from None
+        raise sweep_file.SweepError(f"sbatch cannot be started ({error.strerror}): is this a login node of the cluster?") from None
     if done.returncode:
-        raise grid.SweepError(f"sbatch refused {relative(script)}: {done.stderr.strip().splitlines()[-1]}")
+        raise sweep_file.SweepError(f"sbatch refused {relative(script)}: {done.stderr.strip().splitlines()[-1]}")
     return done.stdout.split(";")[0].strip()
 
 
 def submit_cases(name, cases, cluster, folder, ranks=None, dry_run=False):
-    """Submits the grid.Cases that are not complete, running or queued in `folder`, and returns them. Raises grid.SweepError.
+    """Submits the grid.Cases that are not complete, running or queued in `folder`, and returns them. Raises sweep_file.SweepError.
 
     Each case runs the program in its `build` folder, on at most `ranks` ranks. `cluster` comes from read_cluster(). The jobs are
     called `name`. `dry_run` prints the scripts instead.
     """
     folder = Path(folder).resolve()
-    now = states.Folder(folder)
-    due = [case for case in cases if now.state(now.find(case))[0] in states.DUE]
+    now = case_state.Folder(folder)
+    due = [case for case in cases if now.state(now.find(case))[0] in case_state.DUE]
     if not due:
         return []
     if absent := next((case for case in due if not case.train.exists()), None):
-        raise grid.SweepError(f"{relative(absent.train)} is not there: make build BUILD={relative(absent.build)}")
+        raise sweep_file.SweepError(f"{relative(absent.train)} is not there: make build BUILD={relative(absent.build)}")
     if not now.knows_jobs and not dry_run:
-        raise grid.SweepError("squeue does not answer, so cases might be submitted twice: is this a login node of the cluster?")
+        raise sweep_file.SweepError("squeue does not answer, so cases might be submitted twice: is this a login node of the cluster?")
     if names := sorted(name for name in os.environ if name.startswith("SBATCH_") and not NOT_INHERITED.match(name)):
         print(f"slurm: the shell sets {', '.join(names)}, used only where the job script does not set the option", file=sys.stderr)
     if option := fixed_amount(cluster):
@@ -221,21 +225,21 @@ def main(arguments):
     parser.add_argument("cluster", help="cluster file (TOML), see jobs/clusters/")
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the sweep file's options")
-    parser.add_argument("--results", default=str(grid.WORK / "results/runs"), help="where sweeps go [results/runs]")
+    parser.add_argument("--results", default=str(sweep_file.WORK / "results/runs"), help="where sweeps go [results/runs]")
     parser.add_argument("--dry-run", action="store_true", help="print the scripts, submit nothing")
     options = parser.parse_args(arguments)
     try:
         cluster = read_cluster(options.cluster)
         train = (Path(options.build) / "bin/train").resolve()
-        sweep = grid.read(options.sweep, train, options.set)
+        sweep = sweep_file.read(options.sweep, train, options.set)
         for case in sweep.cases:
             # This node's program names the cases, and one built for `march` runs them. An installed suite has only one program.
-            if cluster["march"] and case.train == train and grid.WORK == ROOT:
+            if cluster["march"] and case.train == train and sweep_file.WORK == ROOT:
                 case.build = case.build.with_name(f"{case.build.name}-{cluster['march']}")
         if not submit_cases(sweep.name, sweep.cases, cluster, Path(options.results) / sweep.name, sweep.ranks, options.dry_run):
             print(f"{sweep.name}: nothing to submit, {len(sweep.cases)} cases are done, running or queued; make status "
                   f"SWEEP={options.sweep}")
-    except grid.SweepError as error:
+    except sweep_file.SweepError as error:
         print(f"slurm: {error}", file=sys.stderr)
         return 1
     return 0

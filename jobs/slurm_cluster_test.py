@@ -11,9 +11,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import slurm_on_host
-from sweep_test import FakeDriver, stem
-from train_run_test import BITS, TRAIN, contents
+from jobs import slurm_on_host
+from jobs.end_to_end.train_run_test import BITS, TRAIN, contents
+from jobs.sweep_test import FakeDriver, stem
 
 from analysis import campaign_lines
 from jobs import launch

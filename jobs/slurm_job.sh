@@ -5,8 +5,8 @@
 # `sbatch N.sh` runs the cases as a job array. `bash N.sh [LINE...]` runs them here, one after the other.
 
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
-failed=${cases%/*}/$job.failed  # lines that this job has given up; jobs/states.py reads them
-here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of jobs/states.py
+failed=${cases%/*}/$job.failed  # lines that this job has given up; analysis/case_state.py reads them
+here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of analysis/case_state.py
 count=$(wc -l <"$cases") status=0 warned='' confine=''
 
 mark() { echo "# $(date -u +%FT%TZ) $*" >>"$log"; }

@@ -8,7 +8,7 @@ import sys
 import time
 from unittest import mock
 
-from sweep_test import JOBS, FakeDriver
+from jobs.sweep_test import JOBS, FakeDriver
 
 
 class ScriptTest(FakeDriver):

@@ -16,6 +16,7 @@ import datetime
 import itertools
 import os
 import re
+import runpy
 import shlex
 import shutil
 import signal
@@ -28,11 +29,12 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from analysis import cells, layout, sweep_cases, table
-from jobs import grid, launch, states
-from jobs.grid import relative
+from analysis import case_state, layout, result_table, sweep_cases, sweep_file, table
+from analysis.sweep_file import relative
+from jobs import launch
 
 
 def duration(seconds):
@@ -48,7 +50,7 @@ def utc():
 
 def exit_code(number):
     """The exit code of a runner that the signal `number` stopped. After SIGUSR1 it is that of a single run."""
-    return states.CHECKPOINT if number == signal.SIGUSR1 else 128 + number
+    return case_state.CHECKPOINT if number == signal.SIGUSR1 else 128 + number
 
 
 def put_aside(path):
@@ -106,9 +108,9 @@ class Running:
     def __init__(self, command, log):
         self.started, self.line, self.sentence = time.monotonic(), "", ""
         self.log = open(log, "ab", buffering=0)
-        self.process = subprocess.Popen(command, cwd=grid.WORK, env=launch.environment(), stdin=subprocess.DEVNULL,
+        self.process = subprocess.Popen(command, cwd=sweep_file.WORK, env=launch.environment(), stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
-        self.mark(f"start pid {self.process.pid} on {socket.gethostname()} in {states.pid_space()}: {shlex.join(command)}")
+        self.mark(f"start pid {self.process.pid} on {socket.gethostname()} in {case_state.pid_space()}: {shlex.join(command)}")
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
 
@@ -162,8 +164,8 @@ class Runner:
         return launch.find_launcher(case.train).start(program, ranks, bind=ranks >= launch.cores())
 
     def is_due(self, found):
-        """Whether a case of which `found` (a cells.Case) is known is to run."""
-        return found.outdated and self.is_again(found.name) if found.complete else found.state in states.DUE
+        """Whether a case of which `found` (a result_table.Case) is known is to run."""
+        return found.outdated and self.is_again(found.name) if found.complete else found.state in case_state.DUE
 
     def is_again(self, name):
         return self.again is not None and re.search(self.again, name) is not None
@@ -177,14 +179,14 @@ class Runner:
         return (time.monotonic() - self.begin) * (to_run - part) / spent if spent > 0 else None
 
     def run_case(self, case, found, head, to_run):
-        """Runs a case of which `found` is known to its end, the end of its time or an interruption. What became of it: a cells.Case."""
+        """Runs a case of which `found` is known to its end, the end of its time or an interruption. Returns its outcome."""
         log = self.folder / f"{case.stem}.log"
         try:
             if found.complete:
                 put_aside(found.run.path)
             running = Running(self.command(case), log)
         except OSError as error:
-            return cells.Case(case.config, case.text, "FAILED", reason=f"{error.filename}: {error.strerror}")
+            return result_table.Case(case.config, case.text, "FAILED", reason=f"{error.filename}: {error.strerror}")
         late = False
         try:
             while running.process.poll() is None and not self.stop and not late:
@@ -200,9 +202,9 @@ class Runner:
         if found.complete or found.state in ("RUNNING", "UNREADABLE"):  # also where another run of the sweep was a moment earlier
             running.mark(f"exit {running.process.returncode} after {running.seconds:.1f} s")
             return found
-        if self.stop or running.process.returncode == states.CHECKPOINT:
+        if self.stop or running.process.returncode == case_state.CHECKPOINT:
             running.mark("interrupted")
-            return cells.Case(case.config, case.text, "INTERRUPTED")
+            return result_table.Case(case.config, case.text, "INTERRUPTED")
         if late:
             sentence = f"still running after {self.sweep.timeout:g} s, killed"
         elif running.process.returncode == 0:
@@ -210,7 +212,7 @@ class Runner:
         else:
             sentence = running.failure()
         running.mark(f"failed: {sentence}")
-        return cells.Case(case.config, case.text, "FAILED", reason=f"{sentence}; log: {log}")
+        return result_table.Case(case.config, case.text, "FAILED", reason=f"{sentence}; log: {log}")
 
     def catch_signals(self):
         """From now on they end the running case, and `stop` says which one came."""
@@ -219,7 +221,7 @@ class Runner:
     def run(self, cases):
         """Runs the cases that have no result yet. The exit code."""
         self.catch_signals()
-        now = states.Folder(self.folder)
+        now = case_state.Folder(self.folder)
         known = {case.name: sweep_cases.find_case(self.folder, case, now) for case in cases}
         due = [case for case in local(cases, self.display) if self.is_due(known[case.name])]
         kinds = {launch.find_launcher(case.train).kind or "mpirun": None for case in due}
@@ -239,8 +241,8 @@ class Runner:
                 self.done += 1
             known[case.name] = found
             note = relative(found.reason).partition("; log: ")[0]  # the summary says where that is
-            accuracy = cells.Cell([found]).accuracy_text("mean")
-            accuracy = f"{accuracy} %" if cells.number(accuracy) is not None else ""
+            accuracy = result_table.Cell([found]).accuracy_text("mean")
+            accuracy = f"{accuracy} %" if result_table.number(accuracy) is not None else ""
             self.say(f"{head} {found.state:<8} {duration(time.monotonic() - start):>11} {accuracy:>7}  {case.label}  {note}")
             for other in cases:
                 if known[other.name].state == "RUNNING":
@@ -258,7 +260,7 @@ class Runner:
             self.display.show(layout.as_text(table.running_block(known)).splitlines())
 
     def summary(self, known):
-        self.display.keep(f"{self.sweep.name}: {cells.tally(known)} in {duration(time.monotonic() - self.begin)}", *outdated(known))
+        self.display.keep(f"{self.sweep.name}: {result_table.tally(known)} in {duration(time.monotonic() - self.begin)}", *outdated(known))
         for found in known:
             if found.state in ("FAILED", "UNREADABLE", "RUNNING"):
                 self.display.keep(f"{found.state}: {found.name}", f"  {relative(found.reason)}")
@@ -269,7 +271,7 @@ class Runner:
 
 
 def status(name, now, cases):
-    """Lines about each case that runs or did not end well, then one with the numbers of all. `now`: the results folder, a states.Folder."""
+    """Lines about each case that runs or did not end well, then one with the numbers of all. `now`: the results folder."""
     found = {stem: now.state(stem) for stem in map(now.find, cases)}
     for case in cases:
         state, reason = found[case.stem]
@@ -277,7 +279,7 @@ def status(name, now, cases):
             yield f"{state:<11}  {case.name}  {relative(reason)}"
     all_states = [state for state, _ in found.values()]
     left = now.seconds_left({stem: state for stem, (state, _) in found.items()})
-    yield (f"{name}: " + ", ".join(f"{all_states.count(state)} {state}" for state in states.STATES if state in all_states)
+    yield (f"{name}: " + ", ".join(f"{all_states.count(state)} {state}" for state in case_state.STATES if state in all_states)
            + (f"; about {duration(left)} left" if left is not None and left > 0 else ""))
 
 
@@ -305,7 +307,7 @@ def main(arguments):
     parser.add_argument("--only", default="", metavar="REGEX", help="only cases whose case string matches")
     parser.add_argument("--again", metavar="all|REGEX", help="run these cases again where their result is of another build")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the file's options")
-    parser.add_argument("--results", default=str(grid.WORK / "results/runs"), help="where sweeps go [results/runs]")
+    parser.add_argument("--results", default=str(sweep_file.WORK / "results/runs"), help="where sweeps go [results/runs]")
     parser.add_argument("--dry-run", action="store_true", help="print the commands only")
     options = parser.parse_args(arguments)
     if options.ranks is not None and options.ranks < 1:
@@ -316,20 +318,20 @@ def main(arguments):
         return act(options)
     except re.error as error:
         parser.error(f"'{error.pattern}' is no regular expression: {error}")
-    except (grid.SweepError, launch.LaunchError) as error:
+    except (sweep_file.SweepError, launch.LaunchError) as error:
         print(f"sweep: {error}", file=sys.stderr)
         return 1
 
 
 def act(options):
     train = (Path(options.build) / "bin/train").resolve()
-    sweep = grid.read(options.file, train, options.set)
+    sweep = sweep_file.read(options.file, train, options.set)
     sweep.ranks = options.ranks or sweep.ranks
     sweep.timeout = options.timeout or sweep.timeout
     folder = Path(options.results).resolve() / sweep.name
     cases = [case for case in sweep.cases if re.search(options.only, case.name)]
     if not cases:
-        raise grid.SweepError(f"no case of {options.file} matches '{options.only}'")
+        raise sweep_file.SweepError(f"no case of {options.file} matches '{options.only}'")
     display = Display()
     if sweep.merged:
         display.keep(f"{sweep.name}: merged {sweep.merged} repeated combinations")
@@ -337,11 +339,11 @@ def act(options):
         display.keep(*(case.name for case in cases))
         return 0
     if options.verb == "status":
-        display.keep(*status(sweep.name, states.Folder(folder), cases))
+        display.keep(*status(sweep.name, case_state.Folder(folder), cases))
         return 0
     runner = Runner(sweep, folder, display, "" if options.again == "all" else options.again)
     if options.dry_run:
-        now = states.Folder(folder)
+        now = case_state.Folder(folder)
         for case in cases:
             now.find(case)
         display.keep(*(shlex.join(runner.command(case)) for case in local(cases, display)))
@@ -349,7 +351,7 @@ def act(options):
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise grid.SweepError(f"{error.filename}: {error.strerror}") from None
+        raise sweep_file.SweepError(f"{error.filename}: {error.strerror}") from None
     return runner.run(cases)
 
 

@@ -15,16 +15,18 @@ import argparse
 import math
 import os
 import re
+import runpy
 import signal
 import sys
 import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # started by its path, Python looks into jobs/ alone
+if not __package__:  # started by path
+    runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from analysis import cells, sweep_cases
-from jobs import file_names, grid, launch, sweep
+from analysis import file_names, result_table, sweep_cases, sweep_file
+from jobs import launch, sweep
 
 FARTHEST = 30  # places that a search may go; what has found nothing by then learns at no rate
 
@@ -51,12 +53,12 @@ def search(score, start):
         if better is None:
             return best
         best = better
-    raise grid.SweepError(f"no learning rate is better than its neighbours, {FARTHEST} places from where the search began")
+    raise sweep_file.SweepError(f"no learning rate is better than its neighbours, {FARTHEST} places from where the search began")
 
 
 def quality(found):
-    """What a finished cells.Case is worth: (number, tie-breaker), larger is better; and the number as text."""
-    steps = found.run.steps_to_optimum(cells.SUBOPTIMALITY)
+    """What a finished result_table.Case is worth: (number, tie-breaker), larger is better; and the number as text."""
+    steps = found.run.steps_to_optimum(result_table.SUBOPTIMALITY)
     if found.state == "DIVERGED":
         return (-math.inf,), "diverged"
     if not math.isnan(steps):  # while no rate gets there, the one that comes closer leads to those that do
@@ -81,7 +83,7 @@ class Tuner:
 
     def choose(self, owner, choice):
         """Searches the rate of one case and writes it down."""
-        tried, options = {}, {name: value for name, value in choice.items() if name not in grid.LAUNCH}
+        tried, options = {}, {name: value for name, value in choice.items() if name not in sweep_file.LAUNCH}
 
         def score(place):
             if place not in tried:
@@ -110,37 +112,37 @@ class Tuner:
         if runner.stop:
             raise Interrupted
         if not found.finished:
-            raise grid.SweepError(f"{found.state}: {case.text}: {sweep.relative(found.reason)}")
+            raise sweep_file.SweepError(f"{found.state}: {case.text}: {sweep.relative(found.reason)}")
         return found
 
 
 def main(arguments):
     parser = argparse.ArgumentParser(description="choose the learning rates of a sweep file")
-    parser.add_argument("file", help="sweep file (TOML) with a [tune] table, see jobs/grid.py")
+    parser.add_argument("file", help="sweep file (TOML) with a [tune] table, see analysis/sweep_file.py")
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--ranks", type=int, help="ranks a case [the file's, else the cores], at most its workers")
     parser.add_argument("--only", default="", metavar="REGEX", help="only cases whose line in FILE.rates.toml would match")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the file's options")
-    parser.add_argument("--results", default=str(grid.WORK / "results/tuning"), help="where the runs go [results/tuning]")
+    parser.add_argument("--results", default=str(sweep_file.WORK / "results/tuning"), help="where the runs go [results/tuning]")
     options = parser.parse_args(arguments)
     try:
         return act(options)
-    except (grid.SweepError, launch.LaunchError) as error:
+    except (sweep_file.SweepError, launch.LaunchError) as error:
         print(f"tune: {error}", file=sys.stderr)
         return 1
 
 
 def act(options):
     train = (Path(options.build) / "bin/train").resolve()
-    file = grid.SweepFile(options.file, train, options.set)
+    file = sweep_file.SweepFile(options.file, train, options.set)
     owners = file.owners()
     if not owners:
-        raise grid.SweepError(f"{options.file} leaves no learning rate to choose: it needs a [tune] table, and cases without 'lr'")
+        raise sweep_file.SweepError(f"{options.file} leaves no learning rate to choose: it needs a [tune] table, and cases without 'lr'")
     if not os.access(file.tuned_path if file.tuned_path.exists() else file.tuned_path.parent, os.W_OK):
-        raise grid.SweepError(f"{file.tuned_path} cannot be written: copy the sweep file to a folder of your own")
+        raise sweep_file.SweepError(f"{file.tuned_path} cannot be written: copy the sweep file to a folder of your own")
     folder = Path(options.results).resolve() / file.table["name"]
     folder.mkdir(parents=True, exist_ok=True)
-    plan = grid.Sweep(file.table["name"], options.ranks or file.table.get("ranks"), file.table.get("timeout"))
+    plan = sweep_file.Sweep(file.table["name"], options.ranks or file.table.get("ranks"), file.table.get("timeout"))
     runner = sweep.Runner(plan, folder, sweep.Display())
     runner.catch_signals()
     failed = 0
@@ -151,7 +153,7 @@ def act(options):
             except Interrupted:
                 runner.display.keep(f"interrupted by {signal.Signals(runner.stop).name}; the same command continues")
                 return sweep.exit_code(runner.stop)
-            except grid.SweepError as error:  # the other cases can still have their rates
+            except sweep_file.SweepError as error:  # the other cases can still have their rates
                 runner.display.keep(f"  {error}")
                 failed += 1
     chosen = sum(owner in file.tuned() for owner in owners)

@@ -6,7 +6,8 @@ import signal
 import subprocess
 import unittest
 
-from jobs import grid, tune
+from analysis import sweep_file
+from jobs import tune
 from jobs.sweep_test import FakeDriver
 
 TUNE = '[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n'
@@ -40,7 +41,7 @@ class SearchTest(unittest.TestCase):
         self.assertEqual(self.search(lambda place: -max(abs(place - 3), 1), 4)[0], 2)
 
     def test_a_case_that_learns_at_no_rate_ends_the_search(self):
-        with self.assertRaisesRegex(grid.SweepError, "no learning rate"):
+        with self.assertRaisesRegex(sweep_file.SweepError, "no learning rate"):
             self.search(lambda place: 10, 0)
 
     def test_the_grid_goes_on_at_both_ends(self):
@@ -54,7 +55,7 @@ class TuneTest(FakeDriver):
         return done.returncode, done.stdout
 
     def rates(self):
-        return grid.tomllib.loads(self.file.with_suffix(".rates.toml").read_text())
+        return sweep_file.read_toml(self.file.with_suffix(".rates.toml"))
 
     def test_a_sweep_takes_the_rates_that_were_chosen_for_it(self):
         self.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')

@@ -1,7 +1,6 @@
 """The Python programs start, and write the same files, whatever the user has set for Python, matplotlib and the locale."""
 
 import os
-import shutil
 import subprocess
 import sys
 
@@ -21,8 +20,7 @@ class UserSettingsTest(FakeDriver):
     def test_every_script_starts_with_a_safe_path_and_foreign_modules(self):
         for name in ("jobs", "analysis", "launch", "numpy", "h5py", "matplotlib"):
             (self.root / f"{name}.py").write_text("raise ImportError('a foreign module')")
-        (self.bin / "comm_bench").symlink_to(shutil.which("true"))  # bench_comm.py passes --help on
-        scripts = [path for path in JOBS.glob("*.py") if not path.stem.endswith("_test") and b"import argparse" in path.read_bytes()]
+        scripts = [path for path in JOBS.glob("*.py") if b"\nif not __package__" in path.read_bytes()]
         for line in [[JOBS / "train", "--build", "build", "--list"], *([script, "--help"] for script in scripts)]:
             with self.subTest(line[0].name):
                 self.python(*line, PYTHONSAFEPATH="1", PYTHONPATH=str(self.root), MPLBACKEND="unknown", **ASCII_LOCALE)

@@ -11,22 +11,22 @@ bench-kernels: setup ## speed of host kernels, counts of CUDA kernels
 	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
 
 bench-gpu: ## speed of CUDA kernels on a GPU, beside cuDNN; OPTIONS=
-	python3 jobs/gpu_run.py check
+	python3 -m jobs.gpu.gpu_run check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels
-	$(PAUSING) python3 jobs/gpu_run.py bench --build $(BUILD) $(OPTIONS)
+	$(PAUSING) python3 -m jobs.gpu.gpu_run bench --build $(BUILD) $(OPTIONS)
 
 WITHOUT = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
 test-gpu: ## all CUDA tests on a GPU; writes results/gpu/
-	python3 jobs/gpu_run.py check
+	python3 -m jobs.gpu.gpu_run check
 	$(WITHOUT)
 	+$(PARALLEL_MAKE) $(GPU_TESTS)
-	$(PAUSING) python3 jobs/gpu_run.py test --build $(BUILD)
+	$(PAUSING) python3 -m jobs.gpu.gpu_run test --build $(BUILD)
 
 cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
 	$(if $(NVCC),$(KERNEL_COUNTS) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
-	$(PYTHON) jobs/cuda_report.py --build $(BUILD) --json $(BUILD)/cuda/report.json
+	$(PYTHON) -m jobs.gpu.cuda_report --build $(BUILD) --json $(BUILD)/cuda/report.json
 
 .PHONY: bench-cuda-on-cpu
 bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## translated kernels beside the same loops in C++

@@ -14,7 +14,7 @@ import itertools
 import os
 from pathlib import Path
 
-from image_pixels import ARCHIVE_CLASSES, SUFFIXES, DataError, archive_labels
+from partitions.image_pixels import ARCHIVE_CLASSES, SUFFIXES, DataError, archive_labels
 
 TRAIN_FOLDERS, TEST_FOLDERS = ("train", "training"), ("val", "valid", "validation", "test", "testing")
 SYSTEM_NAMES = {"__macosx", "__pycache__", "@eadir", "@recycle", "#recycle", "#snapshot", "$recycle.bin", "recycler", "lost+found",

@@ -19,14 +19,12 @@ import warnings
 import zlib
 from pathlib import Path
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("partitions", ".")]
-
-from jobs import launch  # before h5py: see jobs/__init__.py
+from jobs import launch  # before h5py: see analysis/__init__.py
 
 import h5py
 import numpy as np
-from image_folder import ImageFolder
-from image_pixels import DataError, archive_images, fit, read_image
+from partitions.image_folder import ImageFolder
+from partitions.image_pixels import DataError, archive_images, fit, read_image
 
 PARTS = ("train", "test")
 COMMIT_EVERY = 512  # images

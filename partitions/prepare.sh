@@ -6,4 +6,4 @@ build=${self%/*/*}
 sources=${build%/*}
 [ -f "$sources/partitions/prepare.py" ] || sources=$build/$(sed -n '$s/^# //p' "$self")
 [ -x "$build/venv/bin/python" ] || { echo "prepare: $build/venv is missing; 'make setup' creates it" >&2; exit 1; }
-exec "$build/venv/bin/python" "$sources/partitions/prepare.py" "$@"
+exec "$build/venv/bin/python" "$sources/jobs/bootstrap.py" partitions.prepare "$@"

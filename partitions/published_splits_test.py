@@ -11,8 +11,8 @@ from unittest import mock
 
 import numpy as np
 
-from analysis import results_file, sweep_cases
-from jobs import grid, launch
+from analysis import results_file, sweep_cases, sweep_file
+from jobs import launch
 from partitions import published_splits
 
 LABELS = np.arange(3200) % 10
@@ -50,11 +50,11 @@ class SweepTest(unittest.TestCase):
             published_splits.read_labels(build=train.parent.parent)
         except ValueError as error:
             self.skipTest(str(error))
-        with tempfile.TemporaryDirectory() as folder, mock.patch.object(grid, "WORK", Path(folder)):
+        with tempfile.TemporaryDirectory() as folder, mock.patch.object(sweep_file, "WORK", Path(folder)):
             path = Path(folder, "s.toml")
             path.write_text('name = "s"\nreason = "r"\n[[grid]]\ndataset = "fashion_mnist"\nmodel = "logistic"\nworkers = 16\n'
                             'epochs = 0.01\neval-full = 0\nskew = ["split:dpa-0.1", "split:dpa-0.01"]\nseed = [0, 1, 2]\n')
-            cases = grid.read(path, train).cases
+            cases = sweep_file.read(path, train).cases
             self.assertEqual([case.config["skew"] for case in cases],
                              ["file:dpa-0.1-seed0.h5@dce51bd5", "file:dpa-0.1-seed1.h5@dcf3bd57", "file:dpa-0.1-seed2.h5@fd4e9c4f",
                               "file:dpa-0.01-seed0.h5@5b29d5f9", "file:dpa-0.01-seed1.h5@4dccedec", "file:dpa-0.01-seed2.h5@d444a0ba"])

@@ -50,7 +50,7 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores);
 /// What the row says, as every file has it. Times and what follows from them are NaN where it is not timed.
 harness::Columns columns_of(const Row& row);
 
-/// One JSON list of the rows that have counts, launch by launch, as jobs/cuda_report.py reads it.
+/// One JSON list of the rows that have counts, launch by launch, as jobs/gpu/cuda_report.py reads it.
 void write_counts(const std::string& path, const std::vector<Row>& rows);
 
 /// Rows on the terminal, in 80 columns: a heading for each contest, then a line for each row. The row's name is the heading's and the

@@ -9,7 +9,7 @@ import zlib
 import h5py
 import numpy as np
 from PIL import Image
-from train_cli_test import TRAIN, TrainTest, small
+from jobs.end_to_end.train_cli_test import TRAIN, TrainTest, small
 
 PREPARE = TRAIN.parents[1] / "bin/prepare"  # some tests also start "bin/train"
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4"}

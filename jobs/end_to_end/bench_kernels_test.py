@@ -7,9 +7,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import cuda_build
+from jobs.gpu import cuda_build
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 ROW = "relu/forward/lenet.relu1/n:8/host/own/hot"
 

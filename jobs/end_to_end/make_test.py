@@ -12,7 +12,7 @@ from pathlib import Path
 
 import h5py
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 PROGRAMS = [Path(path).name for path in ("bin/train", "bin/topology", "bin/partition", "bin/prepare",
                                          "bin/comm_bench", "bin/bench_kernels")]

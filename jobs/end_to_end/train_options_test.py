@@ -6,7 +6,7 @@ import unittest
 
 import h5py
 import numpy as np
-from train_run_test import SECONDS, SMALL, RunTest, contents
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, RunTest, contents
 
 SHARES = np.array([3, 30, 8, 13, 21])
 N, BATCH, RATE, SHAPE = len(SHARES), 4, 0.05, (5, 5, 3)

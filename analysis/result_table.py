@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from jobs import grid
+from analysis import sweep_file
 
 ROW_OPTIONS = ("algorithm", "norm", "topology")
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
@@ -33,12 +33,12 @@ class Case:
 
     def __post_init__(self):
         if "skew" in self.options:  # the seeds of a published split share a column
-            self.options = {**self.options, "skew": grid.stated_skew(self.options)}
+            self.options = {**self.options, "skew": sweep_file.stated_skew(self.options)}
 
     @property
     def name(self):
         """The case, and what tells this run from others of it."""
-        return grid.full_name(self.case, self.options)
+        return sweep_file.full_name(self.case, self.options)
 
     @property
     def complete(self):

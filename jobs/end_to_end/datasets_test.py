@@ -16,7 +16,7 @@ from pathlib import Path
 from unittest import mock
 
 import numpy as np
-from train_cli_test import TRAIN, idx
+from jobs.end_to_end.train_cli_test import TRAIN, idx
 
 from partitions import fetch
 

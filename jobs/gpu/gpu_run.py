@@ -1,4 +1,4 @@
-"""Runs CUDA tests and benchmarks on a GPU and writes what came out to results/gpu/: python jobs/gpu_run.py check|test|bench
+"""Runs CUDA tests and benchmarks on a GPU and writes what came out to results/gpu/: python -m jobs.gpu.gpu_run check|test|bench
 
 check: one sentence and exit code 1 where there is no GPU, or no nvcc. test: every CUDA test through NVIDIA's runtime, then
 again under compute-sanitizer's memcheck, racecheck, initcheck and synccheck where that is installed. bench: every row of
@@ -17,11 +17,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
-
 from jobs import launch, run_tests
 
+ROOT = Path(__file__).resolve().parents[2]
 SANITIZERS = ("memcheck", "racecheck", "initcheck", "synccheck")
 SANITIZER_SECONDS = 1200  # that one program may take under one tool; racecheck makes shared memory a hundred times slower
 ENVIRONMENT = {"CUDA_DEVICE_ORDER": "PCI_BUS_ID"}  # so that the first GPU of CUDA is the first of nvidia-smi, which the file names

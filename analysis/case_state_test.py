@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jobs import states
+from analysis import case_state
 
 START = f"# 2026-01-01T00:00:00Z start pid {{}} on {{}}{{}}: a command"
 
@@ -21,10 +21,10 @@ class StatesTest(unittest.TestCase):
 
     def state_of_log(self, *lines):
         (self.folder / "case.log").write_text("\n".join(lines))
-        return states.Folder(self.folder).state("case")
+        return case_state.Folder(self.folder).state("case")
 
     def test_a_log_tells_how_a_case_ended(self):
-        here = START.format(os.getpid(), socket.gethostname(), f" in {states.pid_space()}")
+        here = START.format(os.getpid(), socket.gethostname(), f" in {case_state.pid_space()}")
         before = ["train: an older sentence", "# 2026-01-01T00:00:00Z exit 1"]
         for lines, state, reason in (
             ([], "MISSING", "no result file"),
@@ -46,7 +46,7 @@ class StatesTest(unittest.TestCase):
                 self.assertEqual((found[0], found[1][: len(reason)]), (state, reason))
 
     def test_the_pid_space_decides_and_not_the_host_name(self):
-        running, own, no_process = self.folder / "case.running.h5", states.pid_space(), 2**30
+        running, own, no_process = self.folder / "case.running.h5", case_state.pid_space(), 2**30
         running.touch()
         self.assertEqual(self.state_of_log(START.format(no_process, "renamed", f" in {own}"))[0], "INTERRUPTED")
         other_container = START.format(no_process, socket.gethostname(), f" in {own}0")
@@ -73,5 +73,5 @@ class StatesTest(unittest.TestCase):
     def test_ten_thousand_results_are_told_by_their_names(self):
         for number in range(10000):
             (self.folder / f"case{number}.h5").touch()
-        now = states.Folder(self.folder)
+        now = case_state.Folder(self.folder)
         self.assertEqual({now.state(f"case{number}") for number in range(10000)}, {("COMPLETE", "")})

@@ -1,4 +1,4 @@
-"""What every CUDA kernel takes and moves, without a GPU: python jobs/cuda_report.py [--build build] [--only REGEX]
+"""What every CUDA kernel takes and moves, without a GPU: python -m jobs.gpu.cuda_report [--build build] [--only REGEX]
 
 First table: registers, spills, stack, shared memory, occupancy, width of the global accesses and tensor-core
 instructions, from what nvcc, ptxas, cuobjdump and nvdisasm say; and whether it is what kernels/resources.toml expects.
@@ -16,11 +16,10 @@ import sys
 from dataclasses import fields, is_dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
+from analysis import gpu_model
+from jobs.gpu import cuda_resources, cuda_tools
 
-from jobs import cuda_resources, cuda_tools, gpu_model
-
+ROOT = Path(__file__).resolve().parents[2]
 
 def launches_of(counts):
     """{mangled kernel: its launches} over all counted cases."""

@@ -6,8 +6,8 @@ import shutil
 import signal
 import unittest
 
-import launch
-from train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
+from jobs import launch
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
 
 OTHER = TRAIN.parent.parent.with_name(f"{TRAIN.parent.parent.name}-other-mpi") / "bin/train"
 LONG = {**SMALL, "eval-every": "0.25", "epochs": "200", "eval-samples": "8"}

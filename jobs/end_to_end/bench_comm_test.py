@@ -9,9 +9,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import launch
+from jobs import launch
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")).resolve() / "bin/comm_bench"
 SHORT = ("--seconds", "0.001")
 

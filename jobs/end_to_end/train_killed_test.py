@@ -10,8 +10,8 @@ import time
 import unittest
 from pathlib import Path
 
-import launch
-from train_run_test import SMALL, RunTest, contents
+from jobs import launch
+from jobs.end_to_end.train_run_test import SMALL, RunTest, contents
 
 RANKS = 3
 WORKERS_OF = ({0, 1, 2}, {3, 4}, {5, 6})  # of each rank; on a ring every rank has the two others for neighbours

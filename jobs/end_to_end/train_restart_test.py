@@ -13,8 +13,8 @@ import time
 import unittest
 from pathlib import Path
 
-import launch
-from train_run_test import ROOT, SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
+from jobs import launch
+from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each

@@ -9,8 +9,8 @@ import unittest
 import h5py
 import numpy as np
 from PIL import ExifTags, Image, ImageOps, PngImagePlugin
-from prepare_test import PrepareCase, picture
-from train_cli_test import ROOT, TRAIN  # TrainTest needs "bin/train"
+from jobs.end_to_end.prepare_test import PrepareCase, picture
+from jobs.end_to_end.train_cli_test import ROOT, TRAIN  # TrainTest needs "bin/train"
 
 
 class Inputs(PrepareCase):

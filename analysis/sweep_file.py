@@ -43,12 +43,8 @@ import subprocess
 from dataclasses import dataclass, field
 from pathlib import Path
 
-try:
-    import tomllib
-except ImportError:  # before Python 3.11
-    import tomli as tomllib
-
-from jobs import file_names
+from analysis import file_names, published
+from analysis.toml_file import SweepError, read_toml
 
 TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defaults": dict, "grid": list, "tune": dict, "target": dict,
        "mpi": dict, "source": str, "finding": list, "table": str, "brief": str, "next": str}
@@ -60,10 +56,6 @@ WORK = ROOT if (ROOT / "Makefile").exists() else Path.cwd()
 
 # Options that the runner sets itself, or that do something else than train.
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
-
-
-class SweepError(Exception):
-    """One sentence for the user."""
 
 
 def relative(text):
@@ -219,15 +211,6 @@ def _check_options(table, where, known, lists):
             raise SweepError(f"{where}: '{name}' must be a string, a number, true or false" + (", or a list of them" if lists else ""))
 
 
-def read_toml(path):
-    try:
-        return tomllib.loads(Path(path).read_bytes().decode("utf-8-sig"))
-    except OSError as error:
-        raise SweepError(f"{path} cannot be read: {error.strerror}") from None
-    except ValueError as error:  # not UTF-8, or not TOML
-        raise SweepError(f"{path} is not valid TOML: {error}") from None
-
-
 def load(path):
     """The checked tables of a sweep file; options are not looked at yet."""
     table = read_toml(path)
@@ -239,8 +222,6 @@ def load(path):
         if not isinstance(value, TOP[name]) or isinstance(value, bool):
             raise SweepError(f"{path}: '{name}' has the wrong type")
     if "table" in table and "grid" not in table:
-        from analysis import published  # which reads its tables with this file's functions
-
         table["defaults"], table["grid"] = published.as_sweep(table["table"], table.get("defaults", {}), "tune" in table)
     for name in ("name", "reason", "grid"):
         if not table.get(name):

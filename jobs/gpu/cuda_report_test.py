@@ -13,9 +13,10 @@ from collections import Counter
 from pathlib import Path
 from unittest import mock
 
-from jobs import cuda_build, cuda_report, cuda_resources, cuda_tools, gpu_model, ptx_text, sass
+from analysis import gpu_model
+from jobs.gpu import cuda_build, cuda_report, cuda_resources, cuda_tools, ptx_text, sass
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 
 SASS = """
     .section    .text._Z1fPf,"ax",@progbits

@@ -8,7 +8,7 @@ import zlib
 
 import h5py
 import numpy as np
-from train_cli_test import ROOT, TRAIN, TrainTest, small
+from jobs.end_to_end.train_cli_test import ROOT, TRAIN, TrainTest, small
 
 SHAPE, CLASSES = (6, 5, 3), 3
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4", "epochs": "1"}

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from jobs import cuda_tools, ptx_text, sass
+from jobs.gpu import cuda_tools, ptx_text, sass
 
 try:
     import tomllib

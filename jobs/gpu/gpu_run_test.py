@@ -8,9 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from jobs import gpu_run
-
-JOBS = Path(__file__).resolve().parent
+from jobs.gpu import gpu_run
 
 
 class GpuRunTest(unittest.TestCase):
@@ -24,7 +22,7 @@ class GpuRunTest(unittest.TestCase):
         if not reason:
             self.skipTest("there is a GPU here")
         for what in ("check", "test", "bench"):
-            done = subprocess.run([sys.executable, str(JOBS / "gpu_run.py"), what, "--results", str(self.folder / "none")], text=True,
+            done = subprocess.run([sys.executable, "-m", gpu_run.__name__, what, "--results", str(self.folder / "none")], text=True,
                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
             self.assertEqual((done.returncode, done.stdout), (1, f"gpu_run: {reason}\n"))
         self.assertFalse((self.folder / "none").exists())

@@ -15,10 +15,10 @@ import unittest
 from pathlib import Path
 
 import h5py
-import launch
+from jobs import launch
 import numpy as np
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")) / "bin/train"
 SECONDS = 200  # then it hangs; two cores that do four other things took 60 for what takes 2
 

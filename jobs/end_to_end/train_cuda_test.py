@@ -8,11 +8,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import cuda_build
+from jobs.gpu import cuda_build
 import h5py
-import launch
+from jobs import launch
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 TRAIN = BUILD / "cuda_on_cpu/bin/train"
 SECONDS = 60

@@ -20,7 +20,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from jobs import file_names
+from analysis import file_names
 
 # What was killed may have left half a line before it.
 LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?: in (?P<pid_space>[\w-]*))?"
