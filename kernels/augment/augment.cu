@@ -1,14 +1,13 @@
-// Mirror and crop: each byte of the result finds where it comes from, so nothing needs zeroing first and both are one pass.
+// Mirror and crop in one pass. Each output byte gathers its source, so the output needs no zeroing.
 //
-// v1 byte_per_thread  compulsory bytes, 1 an access; a warp's 32 neighbours lie in one or two sectors also where the row runs backwards
-// v2 four_bytes       one store for four bytes. They are gathered one by one: a crop moves rows by any number of bytes, so their sources
-//                     are not aligned, but they lie in one line. Images of a multiple of 4 bytes, out at one: all of 28x28, 32x32 and
-//                     224x224 pixels
+// v1 byte_per_thread  Compulsory traffic with 1-byte accesses. A warp reads one or two sectors, even in a mirrored row.
+// v2 four_bytes       One store per four bytes. A crop misaligns the sources, so they are gathered one by one from one cache line. The
+//                     image size and the address of out must be multiples of 4 bytes, as for 28x28, 32x32 and 224x224 pixels.
 //
-// v3 bilinear         a byte out of four of a box that is stretched; neighbours in a warp read neighbours
+// v3 bilinear         Resizes a box by interpolating each byte from four. Adjacent lanes read adjacent bytes.
 //
-// Mapping    blockIdx.x is an image, 128 threads of a few blocks in y have its bytes, or groups of four, in order
-// Limits     any pixel size; images of at most 8 MB; for v3 at most 4095 pixels high and wide
+// Mapping    blockIdx.x selects the image. Blocks of 128 threads along y cover its bytes, or groups of four, in order.
+// Limits     Any pixel size, images of up to 8 MB. v3 supports up to 4095 x 4095 pixels.
 #include "kernels/augment/augment.h"
 #include "kernels/device/cuda_check.h"
 
@@ -17,19 +16,19 @@ namespace {
 
 constexpr int kBlock = 128;
 
-// An image in ints, which all of it fits into.
+// Image dimensions. All offsets fit into an int.
 struct Image {
   explicit Image(const Problem& problem) : Image(problem.h, problem.w, problem.pixel_bytes) {}
   Image(int64_t height, int64_t width, int64_t pixel_bytes)
       : h(static_cast<int>(height)), w(static_cast<int>(width)), pixel(static_cast<int>(pixel_bytes)) {}
   __device__ int bytes() const { return h * w * pixel; }
 
-  // Byte `at` of the changed image, from the image's own bytes.
+  // Returns byte `at` of the augmented image.
   __device__ unsigned char changed(const uint8_t* image, const Change& change, int at) const {
     return pixel_of(image, change, at / pixel / w, at / pixel % w, at % pixel);
   }
 
-  // Byte b of pixel (y, x) of the changed image.
+  // Returns byte b of pixel (y, x) of the augmented image.
   __device__ unsigned char pixel_of(const uint8_t* image, const Change& change, int y, int x, int b) const {
     const int row = y + change.down, column = x + change.right;
     if (row < 0 || row >= h || column < 0 || column >= w) return 0;
@@ -60,7 +59,7 @@ __global__ void augment_v2_kernel(Image image, const uint8_t* __restrict__ image
 
 __global__ void augment_v3_kernel(Image image, Image from, const uint8_t* __restrict__ images, const Change* __restrict__ changes,
                                   uint8_t* __restrict__ out) {
-  const int at = static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x);  // in the image that goes out
+  const int at = static_cast<int>(blockIdx.y) * kBlock + static_cast<int>(threadIdx.x);  // in the output image
   if (at >= image.bytes()) return;
   const Change change = changes[blockIdx.x];
   const uint8_t* const in = images + int64_t{blockIdx.x} * from.bytes();

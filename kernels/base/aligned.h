@@ -1,4 +1,4 @@
-// Cache-line aligned arrays, zeroed. The flat vector of a worker and every activation buffer is one of these.
+// Zero-initialised, cache-line aligned arrays, used for flat parameter vectors and activation buffers.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// The base of everything: random numbers against published vectors, the layout table, and the comparator itself.
+// Tests of random numbers (against published vectors), the layout table, array comparison and input parsing.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -107,7 +107,7 @@ TEST(Layout, TensorsStartAtMultiplesOfSixteenAndStatisticsAreLast) {
   EXPECT_THROW(layout.add("empty", TensorKind::running_statistic, 0, 5), Error);
 }
 
-// The comparator's own test: everything that must fail does.
+// Other tests rely on compare(), so check that it can fail.
 TEST(Compare, FailsOnWhatItMustFailOn) {
   const std::vector<float> want = {1.0f, -2.0f, 3.0f};
   const float nan = std::numeric_limits<float>::quiet_NaN(), inf = std::numeric_limits<float>::infinity();

@@ -21,7 +21,7 @@ const char* to_string(Verdict verdict) {
 
 namespace {
 
-/// Runs `is_good(i)` over all elements and fills the verdict; the callers differ in that test alone.
+/// Compares two arrays with the per-element predicate `is_good(i)`.
 template <class T, class IsGood>
 Comparison compare_with(std::span<const T> got, std::span<const T> want, IsGood is_good) {
   Comparison result;
@@ -31,7 +31,7 @@ Comparison compare_with(std::span<const T> got, std::span<const T> want, IsGood 
   }
   for (std::size_t i = 0; i < got.size(); ++i) {
     const double error = std::fabs(static_cast<double>(got[i]) - static_cast<double>(want[i]));
-    if (std::isnan(error) || error > result.max_error) result.max_error = error;  // a NaN sticks: nothing exceeds it
+    if (std::isnan(error) || error > result.max_error) result.max_error = error;  // NaN is sticky: nothing exceeds it
     if (!is_good(i)) {
       if (result.bad++ == 0) result.first_bad = static_cast<int64_t>(i);
     }

@@ -1,5 +1,5 @@
-// Comparison with a verdict. A NaN on either side fails, as does a difference in length; only `difference <= bound`
-// passes, so nothing passes because a comparison with NaN is false. Built without fast-math.
+// Array comparison. A NaN on either side fails, as does a length mismatch. The test is written as `difference <= bound`, which is false for
+// NaN. Built without fast-math.
 #pragma once
 
 #include <cstddef>
@@ -19,11 +19,11 @@ struct Comparison {
   int64_t bad = 0;  ///< elements out of bound, NaN included
   int64_t first_bad = -1;
   double max_error = 0;  ///< largest |got - want|; NaN if any difference is NaN
-  std::string summary;   ///< one sentence with the values, for test output
+  std::string summary;   ///< human-readable result, for test output
 };
 
-/// Passes iff |got[i] - want[i]| <= absolute + relative * |want[i]| for every i, and, when want has a non-zero
-/// element, got has one too (so that an output that was never written cannot pass under a loose bound).
+/// Passes iff |got[i] - want[i]| <= absolute + relative * |want[i]| for every i. Also fails if `got` is all zeros and `want` is not, so
+/// that an unwritten output cannot pass under a loose bound.
 Comparison compare(std::span<const float> got, std::span<const float> want, double absolute, double relative);
 Comparison compare(std::span<const double> got, std::span<const double> want, double absolute, double relative);
 

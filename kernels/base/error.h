@@ -1,7 +1,7 @@
-// Errors that a user can cause: one clear sentence with the values, thrown as skewbench::Error.
+// User-facing errors, thrown as skewbench::Error. A message is one clear sentence that includes the offending values.
 //
-// Nothing below main() prints or exits. The kernels know no MPI, so an Error travels up to the program, which decides
-// (bench/train/train_main.cc, partitions/partition_main.cc): agree over the ranks, print once, exit non-zero everywhere.
+// Library code never prints or exits. An Error propagates to main() (bench/train/train_main.cc, partitions/partition_main.cc), which shares
+// it between the ranks, prints it once and exits non-zero on every rank.
 #pragma once
 
 #include <fmt/format.h>
@@ -16,14 +16,13 @@ class Error : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-/// Throws Error with the formatted sentence. Use for what a user or a file can get wrong; assert() is for our own logic.
+/// Throws Error with the formatted message. Use it for invalid input, and assert() for internal invariants.
 template <class... Args>
 [[noreturn]] void fail(fmt::format_string<Args...> sentence, Args&&... args) {
   throw Error(fmt::format(sentence, std::forward<Args>(args)...));
 }
 
-/// What the messages of CUDA, NCCL and cuDNN calls name besides the call: rank and case, set once by the program. The
-/// kernels know of neither.
+/// Text appended to CUDA, NCCL and cuDNN error messages. The program sets it once, to its rank and case.
 inline std::string& error_context() {
   static std::string context;
   return context;

@@ -9,13 +9,13 @@ void silence() { H5Eset_auto2(H5E_DEFAULT, nullptr, nullptr); }
 
 std::string error_text() {
   std::string text;
-  // Upwards: from the place that failed to the call that was made. The first entry says it best.
+  // Walk up from the point of failure to the API call. The first entry is the most specific.
   const auto keep_first = [](unsigned position, const H5E_error2_t* error, void* result) -> herr_t {
     if (position == 0 && error->desc != nullptr) *static_cast<std::string*>(result) = error->desc;
     return 0;
   };
   H5Ewalk2(H5E_DEFAULT, H5E_WALK_UPWARD, keep_first, &text);
-  // "file write failed: time = ..., errno = 28, error message = 'No space left on device', buf = ...": the system's words say it.
+  // Extract the system error from "file write failed: ..., errno = 28, error message = 'No space left on device', buf = ...".
   const std::string mark = "error message = '";
   if (const std::size_t at = text.find(mark); at != std::string::npos)
     return text.substr(at + mark.size(), text.find('\'', at + mark.size()) - at - mark.size());
@@ -72,7 +72,7 @@ std::optional<std::string> read_text(hid_t object, const std::string& name) {
   }
   std::string text(H5Tget_size(type), '\0');
   if (H5Aread(attribute, type, text.data()) < 0) return std::nullopt;
-  return text.c_str();  // up to the padding
+  return text.c_str();  // strips the padding
 }
 
 }  // namespace skewbench::hdf5

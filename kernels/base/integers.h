@@ -1,4 +1,4 @@
-// Sizes and their quotients. Light enough for .cu files.
+// Integer arithmetic on sizes. Cheap to include in .cu files.
 #pragma once
 
 #include <cstdint>
@@ -12,13 +12,13 @@
 
 namespace skewbench {
 
-/// How many steps cover `value`; value >= 0, step > 0.
+/// value / step, rounded up; value >= 0, step > 0.
 constexpr int64_t ceil_div(int64_t value, int64_t step) { return (value + step - 1) / step; }
 
 /// The smallest multiple of `step` that is >= value; value >= 0, step > 0.
 constexpr int64_t round_up(int64_t value, int64_t step) { return ceil_div(value, step) * step; }
 
-/// The product of sizes, none of them negative; -1 where it does not fit into int64_t.
+/// Product of non-negative sizes, or -1 if it overflows int64_t.
 inline int64_t product(std::initializer_list<int64_t> sizes) {
   int64_t result = 1;
   for (const int64_t size : sizes)
@@ -26,8 +26,8 @@ inline int64_t product(std::initializer_list<int64_t> sizes) {
   return result;
 }
 
-/// Quotients of numbers in [0, 2^31) by a divisor in [1, 2^31): one multiplication and one shift, where a GPU's division
-/// is a subroutine of some twenty instructions.
+/// Divides numbers in [0, 2^31) by a fixed divisor in [1, 2^31) with one multiplication and one shift. Integer division on a GPU takes
+/// about twenty instructions.
 ///
 /// With s = ceil(log2 divisor) and multiplier = ceil(2^(31+s) / divisor) < 2^32, multiplier * divisor exceeds 2^(31+s) by
 /// e < divisor <= 2^s. So number * multiplier / 2^(31+s) exceeds the true quotient by number * e / (2^(31+s) * divisor)

@@ -1,8 +1,7 @@
-// Fixed-width vectors of float for production loops over channels, on GCC's vector extensions, the same results everywhere. Those of
-// kWidth lanes are one register. GCC keeps a wider one in memory, however few there are, and works on its halves there: three times slower.
+// Fixed-width SIMD vectors built on GCC's vector extensions, with the same results on every target. A vector of kWidth lanes fits one
+// register. GCC always keeps wider vectors in memory, which is three times slower.
 //
-// For *_host.cc files. Whoever needs an accumulator to stay in a register names it as one of these; an array of float
-// that a loop fills often lives on the stack instead.
+// For *_host.cc files. Use these types for accumulators that must stay in registers. A plain float array often ends up on the stack.
 #pragma once
 
 #include <cmath>
@@ -38,7 +37,7 @@ struct Types {
 template <int N>
 using Float = typename detail::Types<N>::Float;
 template <int N>
-using Int = typename detail::Types<N>::Int;  ///< also what a comparison of Float gives: -1 or 0 per lane
+using Int = typename detail::Types<N>::Int;  ///< also the result of comparing Floats: -1 or 0 per lane
 template <int N>
 using Byte = typename detail::Types<N>::Byte;
 
@@ -56,13 +55,13 @@ SKEWBENCH_INLINE void store(void* to, Vector value) {
 }
 template <class Vector, class T>
 SKEWBENCH_INLINE Vector broadcast(T value) {
-  return value - Vector{};  // exact, also for -0 and NaN; a loop over the lanes becomes inserts as often as a broadcast
+  return value - Vector{};  // exact, even for -0 and NaN; a loop over lanes often compiles to inserts
 }
-/// Per lane a > b ? a : b: the second where they are equal or one is NaN.
+/// Per lane a > b ? a : b. Returns b if they are equal or either is NaN.
 template <class Vector>
 SKEWBENCH_INLINE Vector larger_or_second(Vector a, Vector b) {
 #ifdef __AVX512F__
-  if constexpr (sizeof(Vector) == 64) return _mm512_maskz_max_ps(0xFFFF, a, b);  // one cycle where a compare and a blend take seven
+  if constexpr (sizeof(Vector) == 64) return _mm512_maskz_max_ps(0xFFFF, a, b);  // 1 cycle; compare and blend take 7
 #endif
 #ifdef __AVX2__
   if constexpr (sizeof(Vector) == 32) return _mm256_max_ps(a, b);
@@ -81,11 +80,11 @@ SKEWBENCH_INLINE bool has_nan(Vector value) {
   for (std::size_t i = 0; i < sizeof(Vector) / sizeof(float); ++i) result |= value[i] != value[i];
   return result;
 }
-/// Bytes to integers. GCC 12 takes __builtin_convertvector apart byte by byte in this direction.
+/// Converts bytes to integers. GCC 12 would scalarise __builtin_convertvector here.
 template <int N>
 SKEWBENCH_INLINE Int<N> widen(Byte<N> value) {
 #ifdef __AVX512F__
-  // The masked form: the plain one trips GCC 12's warning about uninitialised values.
+  // The unmasked form triggers GCC 12's warning about uninitialised values.
   if constexpr (N == 16) return reinterpret_cast<Int<N>>(_mm512_maskz_cvtepu8_epi32(0xFFFF, reinterpret_cast<__m128i>(value)));
 #endif
 #ifdef __AVX2__
@@ -94,7 +93,7 @@ SKEWBENCH_INLINE Int<N> widen(Byte<N> value) {
   return __builtin_convertvector(value, Int<N>);
 }
 
-/// Integers from 0 to 255 to bytes. Without AVX-512 GCC 12 converts them one by one.
+/// Converts integers in [0, 255] to bytes. Without AVX-512, GCC 12 would scalarise the conversion.
 template <int N>
 SKEWBENCH_INLINE Byte<N> narrow(Int<N> value) {
 #ifdef __AVX2__
@@ -118,7 +117,7 @@ SKEWBENCH_INLINE uint32_t highest_bits(Byte<32> value) {
 #endif
 }
 
-/// Per lane the product of the lower 32 bits, in 64. GCC 12 multiplies the upper ones too, though they are masked to zero.
+/// Per lane, the 64-bit product of the low 32 bits. GCC 12 would also multiply the high halves, even when masked to zero.
 SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
 #if defined __AVX512F__
   return reinterpret_cast<Wide>(_mm512_maskz_mul_epu32(0xFF, reinterpret_cast<__m512i>(a), reinterpret_cast<__m512i>(b)));
@@ -129,8 +128,8 @@ SKEWBENCH_INLINE Wide product_of_lower_halves(Wide a, Wide b) {
 #endif
 }
 
-/// a * b + c with one rounding. Contraction is off in this project, so a fused multiply-add is asked for by name. GCC makes
-/// one instruction of the loop too, but so late that arrays of accumulators have been put on the stack by then.
+/// a * b + c with one rounding. Contraction is off in this project, so FMAs must be explicit. GCC also vectorises the fallback loop, but
+/// only after it has moved accumulator arrays to the stack.
 template <class Vector>
 SKEWBENCH_INLINE Vector fma(Vector a, Vector b, Vector c) {
 #ifdef __AVX512F__
@@ -144,15 +143,15 @@ SKEWBENCH_INLINE Vector fma(Vector a, Vector b, Vector c) {
   return result;
 }
 
-/// visit(integral_constant<int, 0>()) .. visit(integral_constant<int, N-1>()), written out by the front end: a small array
-/// that is only indexed so is split into registers before any loop pass sees it.
+/// Calls visit(integral_constant<int, I>()) for I in [0, N). The front end expands the calls, so a small array indexed only by I is
+/// promoted to registers before the loop passes run.
 template <int N, class Visit>
 SKEWBENCH_INLINE void unrolled(Visit visit) {
   [&]<int... I>(std::integer_sequence<int, I...>)
       __attribute__((always_inline)) { (visit(std::integral_constant<int, I>()), ...); }(std::make_integer_sequence<int, N>());
 }
 
-/// visit(first channel, integral_constant<int, lanes>) over channels 0 .. c-1: blocks of kWidth, then single ones.
+/// Calls visit(first channel, integral_constant<int, lanes>) over channels [0, c): in blocks of kWidth, then one at a time.
 template <class Visit>
 SKEWBENCH_INLINE void for_each_block(int64_t c, Visit visit) {
   int64_t first = 0;

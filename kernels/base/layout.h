@@ -1,9 +1,8 @@
-// The layout table of a worker's flat vector: what each range of it is.
+// The layout table, which describes the tensors in a worker's flat vector.
 //
-// All parameters of a worker are one aligned array. Layers, optimisers, codecs, statistics and files hold views into
-// it and learn from this table alone where a tensor lies. Each tensor starts at a multiple of 16 elements; the gaps
-// between tensors are zero and stay zero, and count neither as parameters nor in a codec. Running statistics come
-// last, so that "everything but the running statistics" is a prefix: [0, statistics_begin()).
+// All parameters of a worker form one aligned array. Layers, optimisers, codecs, statistics and files locate tensors only through this
+// table. Each tensor starts at a multiple of 16 elements. The gaps between tensors are always zero, and neither parameter counts nor codecs
+// include them. Running statistics come last, so the trainable tensors form the prefix [0, statistics_begin()).
 #pragma once
 
 #include <cstdint>
@@ -30,15 +29,14 @@ class Layout {
  public:
   static constexpr int64_t kTensorAlignment = 16;  // elements: one cache line of float
 
-  /// Appends a tensor and returns its index. Refuses an empty tensor, a repeated name, and a tensor that is no
-  /// running statistic after one that is.
+  /// Appends a tensor and returns its index. Rejects an empty tensor, a duplicate name, and a trainable tensor after a running statistic.
   int add(std::string name, TensorKind kind, int64_t rows, int64_t columns, double lr_multiplier = 1.0, double decay_multiplier = 1.0);
 
   const std::vector<Tensor>& tensors() const { return tensors_; }
   const Tensor& tensor(int index) const { return tensors_[static_cast<std::size_t>(index)]; }
 
   int64_t size() const { return size_; }                          ///< elements of the flat vector, gaps included
-  int64_t statistics_begin() const { return statistics_begin_; }  ///< where the running statistics start (== size() without any)
+  int64_t statistics_begin() const { return statistics_begin_; }  ///< offset of the running statistics; size() if none
   int64_t parameters() const;                                     ///< trainable parameters, gaps and statistics not counted
 
  private:

@@ -17,22 +17,22 @@
 namespace skewbench {
 namespace {
 
-constexpr double kClockToleranceSeconds = 2;  // start times are cut to seconds
+constexpr double kClockToleranceSeconds = 2;  // start times are truncated to seconds
 
 bool is_process_alive(int64_t pid, double latest_start) {
-  std::string text;  // read before it is asked for: a process that ends meanwhile leaves none
+  std::string text;  // read before the kill() probe, in case the process exits in between
   std::ifstream stat_file(fmt::format("/proc/{}/stat", pid));
   std::getline(stat_file, text, '\0');
   if (kill(static_cast<pid_t>(pid), 0) != 0 && errno != EPERM) return false;
   std::error_code ignored;
   if (std::filesystem::read_symlink("/proc/self", ignored) != std::to_string(getpid())) return true;  // /proc of another namespace
-  const auto end_of_name = text.rfind(')');  // the name may hold blanks and brackets itself
+  const auto end_of_name = text.rfind(')');  // the name may contain spaces and parentheses
   char state = '?';
   unsigned long long ticks = 0;  // field 22: clock ticks from boot to the start; the state is field 3
   if (end_of_name == std::string::npos ||
       sscanf(text.c_str() + end_of_name + 1, " %c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu", &state,
              &ticks) != 2)
-    return true;  // /proc does not say
+    return true;  // unknown, so assume alive
   if (state == 'Z' || state == 'X') return false;
   timespec now{}, since_boot{};
   if (clock_gettime(CLOCK_REALTIME, &now) != 0 || clock_gettime(CLOCK_BOOTTIME, &since_boot) != 0) return true;

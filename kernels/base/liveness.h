@@ -9,18 +9,18 @@
 
 namespace skewbench {
 
-/// A writer that cannot be seen is dead after this long without a heartbeat. Clock offsets and NFS caches stay below it.
+/// Heartbeat timeout for a writer whose pid is not visible. It exceeds clock offsets and NFS cache delays.
 constexpr double kSilenceSeconds = 60;
 
 /// The scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc.
 /// A host name would not do, as containers share host names but not pids.
 std::string pid_space();
 
-/// A process, as a file names it.
+/// The process that a file records as its writer.
 struct FileWriter {
   std::string pid_space;
   int64_t pid = 0;
-  double started = std::numeric_limits<double>::infinity();  ///< seconds since 1970; a younger process only reuses the pid
+  double started = std::numeric_limits<double>::infinity();  ///< Unix time; a later start means the pid was reused
 
   bool is_visible() const;  ///< true if its pid is valid for this process
 };

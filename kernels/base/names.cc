@@ -77,7 +77,7 @@ double parse_quantity(std::string_view text, std::string_view what, std::span<co
 
 std::string quantity_text(double value, std::span<const Unit> units) {
   std::size_t at = units.size() - 1;
-  while (at > 0 && value < 0.9995 * units[at].size) --at;  // 999.6 of a unit are 1.00 of the next
+  while (at > 0 && value < 0.9995 * units[at].size) --at;  // 999.6 rounds to 1.00 of the next unit
   const double number = value / units[at].size;
   const int behind_point = !(number < 99.95) || number == 0 ? 0 : number < 9.995 ? 2 : 1;
   return number < 99'999.5 ? fmt::format("{:.{}f} {}", number, behind_point, units[at].name)

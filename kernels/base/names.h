@@ -1,4 +1,4 @@
-// What a user types: names, with the nearest one where it is unknown; numbers, with and without a unit.
+// Parsing of user input: names (with spelling suggestions), numbers, and quantities with units.
 #pragma once
 
 #include <cstdint>
@@ -9,13 +9,13 @@
 
 namespace skewbench {
 
-/// A name and one sentence about it, as `--list` prints them.
+/// A name and its one-sentence description, as printed by `--list`.
 struct Named {
   std::string name;
   std::string sentence;
 };
 
-/// The entry of `known` with the smallest edit distance to `name`; empty if `known` is.
+/// Returns the entry of `known` with the smallest edit distance to `name`, or "" if `known` is empty.
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known);
 
 /// Throws "unknown <kind> 'x'; did you mean 'y'? Known: ..." with the nearest name.
@@ -28,26 +28,26 @@ struct NameWithArgument {
 };
 NameWithArgument split_argument(std::string_view text);
 
-/// The whole text as a finite number; throws a sentence that names `what` otherwise.
+/// Parses all of `text` as a finite number. On failure, throws an Error that names `what`.
 double parse_number(std::string_view text, std::string_view what);
 int64_t parse_integer(std::string_view text, std::string_view what);
 
-// Numbers with a unit, as a user types them and as tables print them: "25us", "10GB/s", "40MB". Decimal: 1 MB is 10^6 bytes.
+// Quantities with units, for input and tables: "25us", "10GB/s", "40MB". Prefixes are decimal: 1 MB is 10^6 bytes.
 
 struct Unit {
   const char* name;
   double size;
 };
 
-// Ascending.
+// In ascending order of size.
 inline constexpr Unit kTimes[] = {{"ns", 1e-9}, {"us", 1e-6}, {"ms", 1e-3}, {"s", 1}, {"h", 3600}, {"days", 86400}, {"years", 31557600}};
 inline constexpr Unit kSizes[] = {{"B", 1}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"PB", 1e15}};
 inline constexpr Unit kSpeeds[] = {{"B/s", 1}, {"KB/s", 1e3}, {"MB/s", 1e6}, {"GB/s", 1e9}, {"TB/s", 1e12}};
 
-/// A number of at least 0 and one of the units, nothing between them. Throws a sentence that names `what` otherwise.
+/// Parses a non-negative number directly followed by one of `units`. On failure, throws an Error that names `what`.
 double parse_quantity(std::string_view text, std::string_view what, std::span<const Unit> units);
 
-/// Three significant digits, in the largest unit of which there is at least one.
+/// Formats `value` with three significant digits, in the largest unit that does not exceed it.
 std::string quantity_text(double value, std::span<const Unit> units);
 
 }  // namespace skewbench

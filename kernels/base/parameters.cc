@@ -25,7 +25,7 @@ std::vector<std::string> split(std::string_view text, std::string_view mark) {
   return parts;
 }
 
-/// The value in its one spelling; refuses what lies outside the parameter's range.
+/// Returns the canonical spelling of `value`. Throws if it is out of range.
 std::string read(const std::string& thing, const Parameter& parameter, const std::string& value) {
   const std::string what = fmt::format("{} of {}", parameter.name, thing);
   const std::string& range = parameter.range;
@@ -82,7 +82,7 @@ const std::string& Parameters::word(const std::string& name) const {
 }
 
 void Parameters::set(const std::string& name, const std::string& value) {
-  word(name);  // refuses what is no parameter
+  word(name);  // throws for an unknown name
   values_[name] = value;
 }
 

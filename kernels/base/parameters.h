@@ -1,8 +1,8 @@
-// A named thing with parameters of its own, as a user types it: "slowmo:every=6,slow_momentum=0.7".
+// Parameters of a component such as an algorithm or codec, written as "slowmo:every=6,slow_momentum=0.7".
 //
-// A table says what there is, a line each; reading, help and refusals follow from it:
+// A table with one row per parameter drives parsing, help and error messages:
 //   {"every", "48", "1 ..", "steps between two slow updates"}          an integer of at least 1
-//   {"slow_momentum", "0.7", "[0, 1)", "of the slow updates"}          a number; a round bracket leaves its end out
+//   {"slow_momentum", "0.7", "[0, 1)", "slow update momentum"}         a number in an open or closed interval
 //   {"fires", "first", "first | last", "..."}                          one of these words
 #pragma once
 
@@ -18,23 +18,23 @@ struct Parameter {
   std::string name, standard, range, sentence;
 };
 
-/// The values of one thing's parameters.
+/// The parameter values of one component.
 class Parameters {
  public:
   Parameters() = default;
-  /// `text` is what stands behind the thing's name, "every=6,slow_momentum=0.7", or empty. Refuses, naming `thing`, a
-  /// parameter that is not in the table (with the nearest one), one given twice, and a value outside its range.
+  /// Parses `text`, the part after the colon, which may be empty. Throws an Error that names the component if a parameter is unknown,
+  /// repeated or out of range.
   Parameters(std::string_view thing, const std::vector<Parameter>& table, std::string_view text);
 
-  /// These fail for a name that is not in the table.
+  /// The accessors throw for a name that is not in the table.
   double number(const std::string& name) const;
   int64_t count(const std::string& name) const;
   const std::string& word(const std::string& name) const;
 
-  /// Changes a value while a run goes on; the spelling stays that of the start.
+  /// Changes a value during a run. Does not affect spelling().
   void set(const std::string& name, const std::string& value);
 
-  /// The thing with what differs from its defaults, in the table's order: one spelling for one meaning.
+  /// Canonical form: the component's name, then its non-default values in table order.
   const std::string& spelling() const { return spelling_; }
 
  private:
@@ -42,7 +42,7 @@ class Parameters {
   std::string spelling_;
 };
 
-/// The words of a range like "first | last"; empty for numbers.
+/// Returns the choices of a range like "first | last". Empty for a numeric range.
 std::vector<std::string> words_of(const Parameter& parameter);
 
 }  // namespace skewbench

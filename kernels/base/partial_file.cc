@@ -31,7 +31,7 @@ std::string host_name() {
 
 void rename_without_overwriting(const std::string& from, const std::string& to) {
   if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) return;
-  // Network file systems often lack that call, but all refuse to link over an existing file.
+  // Network file systems often lack renameat2, but link() never overwrites either.
   if ((errno == EINVAL || errno == ENOSYS) && link(from.c_str(), to.c_str()) == 0 && unlink(from.c_str()) == 0) return;
   fail("{} cannot be renamed to {}: {}", from, to, std::strerror(errno));
 }
@@ -47,7 +47,7 @@ void sync_to_disk(const std::string& path) {
 PartialFile::PartialFile(const std::string& folder)
     : path_((fs::path(folder) / partial_name({pid_space().empty() ? host_name() : pid_space(), getpid()})).string()),
       heartbeat_(start_heartbeat(path_)) {
-  std::error_code ignored;  // tidying up is no reason to fail
+  std::error_code ignored;  // clean-up is best effort
   for (const auto& entry : fs::directory_iterator(folder, ignored)) {
     const std::string name = entry.path().filename().string();
     const std::size_t dash = name.rfind('-');

@@ -1,4 +1,4 @@
-// Files that appear under their name complete or not at all, whatever ends their writer.
+// Atomic file creation: a file appears complete or not at all, even if its writer is killed.
 #pragma once
 
 #include <string>
@@ -6,17 +6,17 @@
 
 namespace skewbench {
 
-/// This machine's name, "unknown" where it has none.
+/// Returns this machine's name, or "unknown".
 std::string host_name();
 
-/// Renames in one step; throws if `to` exists.
+/// Renames atomically. Throws if `to` exists.
 void rename_without_overwriting(const std::string& from, const std::string& to);
 
-/// Returns when the file's or folder's content is on disk.
+/// Blocks until the file or folder is on disk.
 void sync_to_disk(const std::string& path);
 
-/// A hidden name for a file that is being written: FOLDER/.skewbench-PID_SPACE-PID.partial. A process has one at a time in a folder.
-/// The constructor removes those of dead writers (liveness.h). The destructor removes its own, unless that was renamed.
+/// A hidden temporary name, FOLDER/.skewbench-PID_SPACE-PID.partial. A process may use one per folder at a time. The constructor removes
+/// files left by dead writers (liveness.h). The destructor removes the file unless it was renamed.
 class PartialFile {
  public:
   explicit PartialFile(const std::string& folder);

@@ -1,7 +1,7 @@
-// Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11), for host and device, and the numbers
-// that belong to the elements of an array. random.h makes streams of it.
+// Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11) for host and device, with random access by array
+// element. random.h provides sequential streams.
 //
-// Light enough for .cu files. Integers only, so every device gives the same bits.
+// Cheap to include in .cu files. Uses only integers, so every device gives the same bits.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace skewbench {
 
-/// What a stream is drawn for. The numbers are part of every result: append, never renumber.
+/// The purpose of a random stream. Results depend on these values: append, never renumber.
 enum class Purpose : uint32_t {
   initial_parameters = 1,
   partition = 2,
@@ -36,8 +36,7 @@ enum class Purpose : uint32_t {
   anchors = 22,
 };
 
-/// 128 bits as four words. Named members, not an array: a thread of the device that indexes an array by a variable keeps it in
-/// slow local memory.
+/// 128 bits as four words. The words are named members because a dynamically indexed array goes to slow local memory on a GPU.
 struct PhiloxBlock {
   uint32_t a, b, c, d;
 
@@ -59,16 +58,16 @@ SKEWBENCH_HOST_DEVICE inline PhiloxBlock philox(PhiloxBlock counter, uint32_t ke
   return counter;
 }
 
-/// A random number for every element of an array, which any thread can draw by itself: element i of the stream has the i-th
-/// bits() of Random(seed, worker, step, purpose). The array's element 0 is element `first` of the stream, so the tensors
-/// of a flat vector draw from one stream without sharing numbers: first is the tensor's offset.
+/// One random number per array element, which any thread can compute independently. Stream element i is the i-th bits() of Random(seed,
+/// worker, step, purpose). The array starts at stream element `first`. With `first` set to each tensor's offset, the tensors of a flat
+/// vector use disjoint parts of one stream.
 struct Draws {
   uint32_t key_low, key_high, purpose, worker, step;
   int64_t first;
 
   static constexpr int64_t kLongest = int64_t{1} << 34;  ///< elements of a stream: 2^32 blocks of four
 
-  /// `first` is a multiple of 4 in [0, kLongest), as every offset of a flat vector's tensors is. Whoever draws checks it.
+  /// `first` must be a multiple of 4 in [0, kLongest), as all tensor offsets are. The operations that draw check this.
   Draws(uint64_t seed, uint32_t of_worker, uint32_t of_step, Purpose of_purpose, int64_t of_first = 0)
       : key_low(static_cast<uint32_t>(seed)), key_high(static_cast<uint32_t>(seed >> 32)), purpose(static_cast<uint32_t>(of_purpose)),
         worker(of_worker), step(of_step), first(of_first) {}

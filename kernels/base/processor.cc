@@ -1,8 +1,8 @@
-// Refuses a processor that lacks instructions which this program was compiled to use. The compiler puts them anywhere, so every program
-// is linked with this and asks before its first static object is made: later it would die by SIGILL, with no word why.
+// Exits with a clear error if the CPU lacks instructions that the program was compiled for. Every program links this file. The check runs
+// before static initialisation, since any later code could die of an unexplained SIGILL.
 //
-// This file is compiled with the flags of the others, which say in macros what they may use; its code is for every x86-64. Of the library
-// it calls C's functions only: an inline function of C++ may be the copy of another file, compiled with such instructions.
+// The file is compiled with the usual flags to get their feature macros, but its functions target baseline x86-64. It calls only C library
+// functions, because the linker may take an inline C++ function from a file that uses newer instructions.
 #ifdef __x86_64__
 
 #include <errno.h>
@@ -22,7 +22,7 @@
 
 namespace {
 
-/// One process of a host speaks for all.
+/// Only one process per host prints the error.
 __attribute__((target("arch=x86-64"))) bool speaks() {
   const char* const names[] = {"OMPI_COMM_WORLD_LOCAL_RANK", "MPI_LOCALRANKID", "SLURM_LOCALID"};
   for (const char* name : names)
@@ -63,7 +63,7 @@ __attribute__((target("arch=x86-64"), constructor(101))) void refuse_lesser_proc
     fprintf(stderr, "%s: it was built with MARCH=" BUILT_FOR " and uses %s, which the processor of %s lacks: build with MARCH=%s\n",
             program_invocation_short_name, missing, host, runs_here);
   if (getenv("MPI_LOCALRANKID"))
-    raise(SIGTERM);  // MPICH's launcher ends the other ranks for a signal, and lets them wait for one that exits
+    raise(SIGTERM);  // MPICH's launcher stops the other ranks after a signal, but leaves them waiting after a plain exit
   _exit(1);
 }
 

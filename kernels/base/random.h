@@ -1,8 +1,8 @@
 // Counter-based random numbers: Philox4x32-10 (Salmon et al., "Parallel random numbers: as easy as 1, 2, 3", SC'11).
 //
-// A Random is a stream named by (seed, worker, step, purpose). Two streams with different names are independent; the
-// same name gives the same numbers on every rank, at any time and in any order of calls to other streams. So nothing
-// that is drawn depends on how many ranks there are. No std:: distribution is used: they differ between libraries.
+// A Random is a stream keyed by (seed, worker, step, purpose). Streams with different keys are independent. The same key gives the same
+// numbers on every rank, regardless of time or other streams, so no draw depends on the number of ranks. The std:: distributions are
+// avoided because they differ between libraries.
 #pragma once
 
 #include <array>
@@ -27,14 +27,14 @@ class Random {
   uint64_t below(uint64_t n);  ///< uniform in [0, n), n > 0, without bias (rejection)
   double normal();             ///< standard normal (Box-Muller, cosine branch only: one draw, two uniforms)
   double gamma(double shape);  ///< Gamma(shape, 1), shape > 0 (Marsaglia-Tsang; boosted below 1)
-  /// log of a Gamma(shape, 1) draw. Stays finite where gamma() underflows to 0, as it does for shape << 1.
+  /// Logarithm of a Gamma(shape, 1) draw, shape > 0 (Marsaglia-Tsang). Stays finite for shape << 1, where the draw itself underflows.
   double log_gamma_draw(double shape);
 
  private:
   std::array<uint32_t, 2> key_;
   std::array<uint32_t, 4> counter_;
   std::array<uint32_t, 4> block_{};
-  int used_ = 4;  // words of block_ already handed out
+  int used_ = 4;  // words of block_ already consumed
 };
 
 /// A uniformly random permutation of 0 .. n-1 (Fisher-Yates from the top).

@@ -1,7 +1,7 @@
-// A number for each of many owners (workers, links), as a user types it:
+// A value per worker or link, parsed from one of these forms:
 //   "0.001"                  the same for all
-//   "0.001,0.01,0.001"       one for each worker; for links: for all that leave it, or n x n of them, by sender and then by receiver
-//   "uniform:LOW:HIGH"       drawn by (seed, owner)
+//   "0.001,0.01,0.001"       one per worker (for links: per sender), or n x n values indexed [sender][receiver]
+//   "uniform:LOW:HIGH"       random, keyed by the seed and the worker or link
 //   "normal:MEAN:SD"
 #pragma once
 
@@ -17,11 +17,11 @@ namespace skewbench {
 class SpreadValues {
  public:
   struct Limits {
-    double least, most;  ///< both allowed. What is typed must lie within; a draw outside becomes the nearer one
+    double least, most;  ///< inclusive; listed values must be in range, random draws are clamped
   };
 
   SpreadValues() = default;  ///< 0 for all
-  /// `what` names the option in refusals: a text of another form, a list for another number of workers, a number outside its limits.
+  /// Throws for a malformed text, a list of the wrong length, or a value out of range. `what` names the option in the message.
   SpreadValues(std::string_view what, const std::string& text, Limits limits, int workers, uint64_t seed, Purpose purpose);
 
   double operator()(int worker) const { return of(worker, 0); }
@@ -32,7 +32,7 @@ class SpreadValues {
   double of(int from, int to) const;
 
   Form form_ = Form::listed;
-  std::vector<double> values_ = {0};  // listed: those; otherwise the distribution's two numbers
+  std::vector<double> values_ = {0};  // the listed values, or the distribution's two parameters
   Limits limits_{};
   std::size_t workers_ = 1;
   uint64_t seed_ = 0;

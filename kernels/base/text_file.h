@@ -1,4 +1,4 @@
-// Text files as editors, spreadsheets and shells of other systems write them.
+// Reads text files written by editors, spreadsheets and shells on any system.
 #pragma once
 
 #include <string>

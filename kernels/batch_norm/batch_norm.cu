@@ -1,33 +1,33 @@
-// Batch norm, what stands beside it in a network, and their gradients, through batch statistics or through constants.
+// Batch norm with optional residual and ReLU, and its gradients with batch or frozen statistics.
 //
-// v1 two_pass                   a block has 32 neighbouring channels and all of their rows: the mean, then the squares of the deviations
-//                               from it; sums over the rows by halving in shared memory. One kernel a direction, no scratch memory. c / 32
-//                               blocks: of 132 SMs, two work on 64 channels. Any size
-// v2 welford_shuffles           blocks share the rows of a channel, runs of 512: each gives the moments of its part, from Welford's update
-//                               in one pass, merged by Chan's formula within a warp by shuffles; a second kernel merges the parts in their
-//                               order, a third uses the result. A division an element. Up to 65535 * 512 rows
-// v3 vectorised_persistent      a thread moves four channels with one access and updates four means with one division; the grid is what a
-//                               GPU holds at once, so there are few parts to merge, and each strides over the rows
-// v4 channels_in_shared_memory  a block has four channels and all of their rows, copied into shared memory by cp.async, all in flight at
-//                               once and without a register; then two passes cost no traffic. One launch, nothing to merge: expected to
-//                               win on small images with many channels, where launches are what costs. Up to 6144 rows, backward 3072
-// v5 fused_add_relu             v3 that writes y once, with the residual added and the ReLU applied, and masks dy as it reads it. v3's bits
+// v1 two_pass                   A block handles all rows of 32 adjacent channels: first the mean, then the squared deviations, with tree
+//                               reductions in shared memory. One kernel per direction, no workspace, any size. Launches only c / 32 blocks,
+//                               so 64 channels use two of 132 SMs.
+// v2 welford_shuffles           Each block computes the moments of 512 rows in one pass (Welford's update, merged with shuffles by Chan's
+//                               formula). A second kernel merges the parts in order, and a third normalises. One division per element. Up
+//                               to 65535 * 512 rows.
+// v3 vectorised_persistent      A thread loads four channels per access and updates four means with one division. A grid that just fills
+//                               the GPU strides over the rows, which leaves few parts to merge.
+// v4 channels_in_shared_memory  A block copies all rows of four channels to shared memory with concurrent cp.async, so two passes add no
+//                               traffic. One launch, no merging. Expected to win on small images with many channels, where launch overhead
+//                               dominates. Up to 6144 rows forward and 3072 backward.
+// v5 fused_add_relu             v3 with the residual, the ReLU and the masking of dy fused in. Bit-identical to v3.
 //
-// Traffic    bytes an element: v1 forward 16, backward 20; v2 and v3 12 and 20; v4 the minimum, 8 and 12; inference 8. Constant statistics
-//            take 16 backward in v1, else one pass of 12. A residual, a ReLU and their gradients are passes of their own, 8 to 12 more
-//            each, but in v5: with both it moves 16 forward, 32 backward. v4's 16 bytes a row are half a sector; the neighbouring block
-//            finds the rest in the second-level cache
-// Numerics   float, relative to the first row; a thread's rows in sequence, then trees, whose order depends on the problem alone. The mean
-//            of the batch is used as two floats. A NaN passes the ReLU; its gradient is 0 where y is not above 0, so also where y is NaN
-// Limits     from v3 on c a multiple of 4 and all arrays 16-byte aligned. y may be x, in v5 the residual, too
+// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 8/12 (the minimum), inference 8. Backward with frozen
+//            statistics takes 16 in v1 and one pass of 12 otherwise. The residual, the ReLU and their gradients each add a pass of 8 to 12,
+//            except in v5, which moves 16/32 with both. v4 reads half a sector (16 bytes) per row, and the adjacent block finds the other
+//            half in L2.
+// Numerics   Float, relative to the first row. Threads sum sequentially, then in trees that depend only on the problem. The batch mean is
+//            kept as two floats. The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
+// Limits     v3 to v5 need c divisible by 4 and 16-byte aligned arrays. y may alias x, and in v5 also the residual.
 #include "kernels/batch_norm/batch_norm.cuh"
 #include "kernels/device/passes.cuh"
 
 namespace skewbench::batch_norm {
 namespace {
 
-// --- from the parts' sums to a channel's coefficients, for versions whose rows are split over blocks -----------------
-// A block per 8 channels, 32 threads a channel; thread r takes parts r, r + 32 ...
+// --- partial sums to per-channel coefficients, for versions that split rows over blocks ------------------------------
+// One block per 8 channels and 32 threads per channel. Thread r takes parts r, r + 32, ...
 
 constexpr int kMerged = 8;
 constexpr int kMergers = kBlock / kMerged;
@@ -36,7 +36,7 @@ __global__ void __launch_bounds__(kBlock)
     batch_norm_combine_moments_kernel(ForwardTraining a, float eps, int64_t parts, MomentsWorkspace workspace) {
   __shared__ Moments slots[kMostWarps * kMerged];
   const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
-  const int64_t channel = own < a.problem.c ? own : 0;  // beyond c the first one is read, but nothing is written
+  const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
   Moments moments{};
 #pragma unroll 1
   for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
@@ -56,7 +56,7 @@ __global__ void __launch_bounds__(kBlock)
 __global__ void __launch_bounds__(kBlock) batch_norm_combine_sums_kernel(Backward a, float eps, int64_t parts, SumsWorkspace workspace) {
   __shared__ Sums<2> slots[kMostWarps * kMerged];
   const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
-  const int64_t channel = own < a.problem.c ? own : 0;  // beyond c the first one is read, but nothing is written
+  const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
   Sums<2> sums{};
 #pragma unroll 1
   for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
@@ -96,13 +96,13 @@ const float* passed_gradient(const Backward& a, device::Stream stream) {
 
 constexpr int kLanes = kWarp;
 constexpr int kLaneRows = kBlock / kLanes;
-constexpr int64_t kMostParts = 1024;  // of the rows in inference
+constexpr int64_t kMostParts = 1024;  // limit on row splits in inference
 
-// Lanes beyond c have no rows; they know the first channel.
+// Lanes past c get channel 0 and no rows.
 struct Lane {
   int lane;  // in [0, kLanes)
   bool has_channel;
-  int64_t channel, row;  // row in [0, kLaneRows), or behind all rows
+  int64_t channel, row;  // row in [0, kLaneRows), or past the last row
   __device__ Lane(int64_t c, int64_t rows) : lane(threadIdx.x % kLanes) {
     const int64_t own = int64_t{blockIdx.x} * kLanes + lane;
     has_channel = own < c;
@@ -111,20 +111,20 @@ struct Lane {
   }
 };
 
-// visit(offset) for this thread's elements
+// Calls visit(offset) for this thread's elements.
 template <class Visit>
 __device__ void for_lane_rows(const Lane& at, int64_t rows, int64_t c, Visit visit) {
 #pragma unroll 1
   for (int64_t r = at.row; r < rows; r += kLaneRows) visit(r * c + at.channel);
 }
 
-// The sums over the rows of each channel, in row 0: in `tree`, which has kBlock elements, at its lane.
+// Sums each channel over the rows. The result is in row 0 of `tree` (kBlock elements), at the channel's lane.
 template <class T>
 __device__ T sum_over_rows(const T& value, T* tree) {
   tree[threadIdx.x] = value;
 #pragma unroll
   for (int half = kBlock / 2; half >= kLanes; half /= 2) {
-    __syncthreads();  // what lies below 2 * half is complete
+    __syncthreads();  // entries below 2 * half are complete
     if (threadIdx.x < half) tree[threadIdx.x].merge(tree[threadIdx.x + half]);
   }
   return tree[threadIdx.x];
@@ -141,7 +141,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v1_kernel(
   for_lane_rows(at, a.rows, c, [&](int64_t i) { own.of[0] += a.x[i] - pivot; });
   const Sums<1> sum = sum_over_rows(own, means);
   if (threadIdx.x < kLanes) means[at.lane].of[0] = sum.of[0] / rows;
-  __syncthreads();  // the means are there
+  __syncthreads();  // the means are ready
   const float mean = means[at.lane].of[0];
 
   own = {};
@@ -159,7 +159,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v1_kernel(
       a.variance[at.channel] = variance;
     }
   }
-  __syncthreads();  // the coefficients are there
+  __syncthreads();  // the coefficients are ready
   const ScaleShift<1> normalise = coefficients[at.lane];
   for_lane_rows(at, a.rows, c, [&](int64_t i) { a.y[i] = normalise({a.x[i]}).of[0]; });
 }
@@ -174,7 +174,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_v1_kernel
   }
 }
 
-// g: the gradient behind the ReLU; it may lie in dx.
+// g is dy masked by the ReLU. It may alias dx.
 __global__ void __launch_bounds__(kBlock) batch_norm_backward_v1_kernel(Backward a, float eps, const float* g, bool is_frozen) {
   __shared__ Sums<2> sums[kBlock];
   __shared__ ChannelGradient coefficients[kLanes];
@@ -186,7 +186,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_backward_v1_kernel(Backward
   for_lane_rows(at, a.rows, c, [&](int64_t i) { own.merge({g[i], g[i] * (a.x[i] - mean)}); });
   const Sums<2> sum = sum_over_rows(own, sums);
   if (threadIdx.x < kLanes && at.has_channel) coefficients[at.lane] = channel_gradient(a, eps, at.channel, sum);
-  __syncthreads();  // the coefficients are there
+  __syncthreads();  // the coefficients are ready
   if (!at.has_channel) return;
   const ChannelGradient of_channel = coefficients[at.lane];
   const InputGradient<1> gradient{{mean}, {of_channel.factor}, {of_channel.slope}, {of_channel.shift}};
@@ -203,9 +203,9 @@ void backward_in_two_passes(const Backward& a, bool is_frozen, device::Stream st
 // --- v2, v3 and v5 -------------------------------------------------------------------------------------------------
 
 template <int version>
-constexpr int kChannels = version == 2 ? 1 : 4;  // of a thread
+constexpr int kChannels = version == 2 ? 1 : 4;  // per thread
 
-// visit(offset) for this thread's packs: in v2 those of the block's run of rows, else of a grid that strides.
+// Calls visit(offset) for this thread's packs: over the block's run of rows in v2, and grid-strided otherwise.
 template <int version, class Visit>
 __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at, Visit visit) {
   constexpr bool is_run = version == 2;
@@ -227,7 +227,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(cons
   if (threadIdx.x < shape.columns && at.has_pack) hand_over(workspace, blockIdx.y, at.channel, moments);
 }
 
-// y of this thread's rows. `a` is of either forward direction.
+// Stores y for this thread's rows, in training or inference.
 template <int version, int N, class Forward>
 __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at, const ScaleShift<N>& normalise) {
   for_rows<version>(shape, at, [&](int64_t i) {
@@ -251,7 +251,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_kernel(Fo
   store_y<version>(a, shape, at, scale_shift_given<kChannels<version>>(a, shape.eps, at.channel));
 }
 
-// The gradient behind the ReLU, from what passed_gradient() left, which may lie in dx, or in v5 from dy.
+// Returns dy masked by the ReLU. v5 computes it. Other versions read the output of passed_gradient(), which may alias dx.
 template <int version>
 __device__ Pack<kChannels<version>> gradient_at(const Backward& a, const float* g, int64_t i) {
   constexpr int N = kChannels<version>;
@@ -260,7 +260,7 @@ __device__ Pack<kChannels<version>> gradient_at(const Backward& a, const float* 
   return device::each([](float dy, float y) { return y > 0 ? dy : 0.0f; }, of_g, device::load<N>(a.y + i));
 }
 
-// With constant statistics also dx, and in v5 dresidual.
+// With frozen statistics, also writes dx and, in v5, dresidual.
 template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_backward_sums_kernel(Backward a, Shape shape, const float* g, bool is_frozen, SumsWorkspace workspace) {
@@ -322,7 +322,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
   const Sums<4> sum = sum_of_rows(x, a.rows, slots, [&](const Pack<4>& value) { return difference(value, pivot); });
   if (threadIdx.x == 0)
     for (int i = 0; i < 4; ++i) shared_mean.of[i] = sum.of[i] / rows;
-  __syncthreads();  // the means are there, and the slots are read
+  __syncthreads();  // the means are ready and the slots are free
   const Pack<4> mean = shared_mean;
   const Sums<4> square = sum_of_rows(x, a.rows, slots, [&](const Pack<4>& value) {
     const Pack<4> deviation = difference(difference(value, pivot), mean);
@@ -337,12 +337,12 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
       shared.scale.of[i] = result.scale.of[0];
       shared.shift.of[i] = result.shift.of[0];
     }
-  __syncthreads();  // the coefficients are there
+  __syncthreads();  // the coefficients are ready
   const ScaleShift<4> normalise = shared;
   for_own_rows(a.rows, [&](int64_t r) { device::store(a.y + r * c + channel, normalise(in_row(x, r))); });
 }
 
-// g: the gradient behind the ReLU; it may lie in dx.
+// g is dy masked by the ReLU. It may alias dx.
 __global__ void __launch_bounds__(kBlock) batch_norm_backward_training_v4_kernel(Backward a, float eps, const float* g) {
   extern __shared__ float4 x[];  // [rows], then g
   __shared__ Sums<8> slots[kMostWarps];
@@ -364,12 +364,12 @@ __global__ void __launch_bounds__(kBlock) batch_norm_backward_training_v4_kernel
       slope.of[i] = of_channel.slope;
       shift.of[i] = of_channel.shift;
     }
-  __syncthreads();  // the coefficients are there
+  __syncthreads();  // the coefficients are ready
   const InputGradient<4> gradient{mean, factor, slope, shift};
   for_own_rows(a.rows, [&](int64_t r) { device::store(a.dx + r * c + channel, gradient(in_row(x, r), in_row(of_g, r))); });
 }
 
-// Bytes for `arrays` arrays of rows, which the kernel is allowed.
+// Returns the shared memory size for `arrays` arrays of rows, and raises the kernel's limit to allow it.
 template <class Kernel>
 unsigned shared_bytes(Kernel kernel, int64_t rows, int arrays) {
   CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
@@ -384,7 +384,7 @@ unsigned blocks(const Problem& problem, int channels) { return static_cast<unsig
 
 template <int version>
 void launch(const ForwardTraining& a, void* memory, device::Stream stream) {
-  constexpr int kMoments = version == 2 ? 2 : 3;  // v5 takes v3's as they are
+  constexpr int kMoments = version == 2 ? 2 : 3;  // v5 reuses the kernel of v3
   const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
   const int64_t parts = parts_of_rows(version, a.problem, a.rows);
   const MomentsWorkspace workspace(memory, parts, a.problem.c);

@@ -1,5 +1,4 @@
-// What a thread of the batch norm kernels does: where it lies in [rows, c], what follows from a channel's sums, and what kernels hand to
-// each other in scratch memory.
+// Device helpers for batch norm: thread mapping over [rows, c], per-channel coefficients, and the workspace layout.
 #pragma once
 
 #include <cuda_pipeline_primitives.h>
@@ -18,11 +17,11 @@ using device::Sums;
 
 inline dim3 grid_of(const Shape& shape, int64_t parts) { return {static_cast<unsigned>(tiles(shape)), static_cast<unsigned>(parts)}; }
 
-/// A thread's pack and first row among those of its block. Columns beyond c have no rows; they know the first pack's channels.
+/// A thread's pack and first row within its block. Columns past c get the first pack's channels and no rows.
 template <int N>
 struct Place {
   bool has_pack;
-  int64_t channel, row;  // the first of N channels; row in [0, rows), or behind all rows
+  int64_t channel, row;  // first of N channels; row in [0, rows), or past the last row
   int rows;
   __device__ explicit Place(const Shape& shape) : rows(kBlock >> shape.log2_columns) {
     const int64_t pack = int64_t{blockIdx.x} * shape.columns + (threadIdx.x & (shape.columns - 1));
@@ -33,7 +32,7 @@ struct Place {
   __device__ int64_t offset(const Shape& shape, int64_t row_of_x) const { return row_of_x * shape.c + channel; }
 };
 
-/// Count, means and sums of squared deviations of N channels that advance together: device::Moments with one division for all.
+/// Like device::Moments, for N channels with a common count, so that an update needs only one division.
 template <int N>
 struct ChannelMoments {
   float count;
@@ -49,7 +48,7 @@ struct ChannelMoments {
     }
   }
   __device__ void merge(const ChannelMoments& other) {
-    if (other.count == 0) return;  // nothing to add; and two empty ones would divide by zero
+    if (other.count == 0) return;  // also avoids 0 / 0 when both are empty
     const float before = count;
     count += other.count;
     const float share = other.count / count;
@@ -71,8 +70,8 @@ struct ChannelMoments {
   }
 };
 
-/// y = (x - centre) * scale + shift. A batch's mean is centre + low, because a float alone holds a mean of 1e4 to 5e-4 only;
-/// what the low part does is in shift.
+/// y = (x - centre) * scale + shift. The batch mean is centre + low, because one float represents a mean of 1e4 only to within 5e-4. The
+/// low part is folded into shift.
 template <int N>
 struct ScaleShift {
   Pack<N> centre, scale, shift;
@@ -84,14 +83,14 @@ struct ScaleShift {
   }
 };
 
-/// From one channel's moments of x - pivot. All versions take the first row for the pivot: it is some standard deviations from
-/// the mean (Samuelson: at most the root of the rows), so that differences from it keep their precision whatever the mean.
+/// Computes the coefficients from a channel's moments of x - pivot. All versions use the first row as the pivot. It is within sqrt(rows)
+/// standard deviations of the mean (Samuelson's inequality), so the differences stay precise for any mean.
 __device__ inline ScaleShift<1> scale_shift_from(float pivot, float mean, float variance, float eps, float gamma, float beta) {
   const float centre = pivot + mean, low = mean - (centre - pivot), scale = gamma / sqrtf(variance + eps);
   return {{centre}, {scale}, {fmaf(-low, scale, beta)}};
 }
 
-/// From statistics that are given.
+/// Computes the coefficients from given statistics.
 template <int N>
 __device__ inline ScaleShift<N> scale_shift_given(const ForwardInference& a, float eps, int64_t channel) {
   const Pack<N> gamma = device::load<N>(a.gamma + channel), variance = device::load<N>(a.variance + channel);
@@ -101,7 +100,7 @@ __device__ inline ScaleShift<N> scale_shift_given(const ForwardInference& a, flo
 }
 
 /// dx = factor * g - ((x - mean) * slope + shift): with d = x - mean, gamma * rstd * (g - mean(g) - d * rstd^2 * mean(g * d)).
-/// Statistics that are constants have neither slope nor shift.
+/// With frozen statistics, slope and shift are zero.
 template <int N>
 struct InputGradient {
   Pack<N> mean, factor, slope, shift;
@@ -124,8 +123,7 @@ __device__ inline ChannelGradient channel_gradient(const Backward& a, float eps,
   return {factor, factor * rstd * rstd * (sums.of[1] / rows), factor * (sums.of[0] / rows)};
 }
 
-/// Scratch memory of the versions whose rows are split over blocks: what the parts hand over, [parts, kTerms, c], and what follows
-/// from all of them per channel, [3, c].
+/// Workspace of the versions that split rows over blocks: partial results [parts, kTerms, c], and combined coefficients [3, c].
 template <int kTerms>
 struct Workspace {
   float* terms;
@@ -139,7 +137,7 @@ struct Workspace {
 using MomentsWorkspace = Workspace<3>;  // count, mean - pivot, squares; then centre, scale, shift
 using SumsWorkspace = Workspace<2>;     // g, g * (x - mean); then factor, slope, shift
 
-/// What a part hands over about N channels from `channel` on.
+/// Stores one part's results for the N channels that start at `channel`.
 template <int N>
 __device__ inline void hand_over(const MomentsWorkspace& workspace, int64_t part, int64_t channel, const ChannelMoments<N>& moments) {
   Pack<N> count;
@@ -160,7 +158,7 @@ __device__ inline void hand_over(const SumsWorkspace& workspace, int64_t part, i
   }
 }
 
-/// What the second kernel made of all parts.
+/// Loads the coefficients that the second kernel combined from all parts.
 template <int N>
 __device__ inline ScaleShift<N> combined(const MomentsWorkspace& workspace, int64_t channel) {
   return {device::load<N>(workspace.coefficient(0) + channel), device::load<N>(workspace.coefficient(1) + channel),
@@ -182,14 +180,14 @@ __device__ inline void add_gradient(Sums<2 * N>& sums, const Pack<N>& g, const P
   }
 }
 
-/// gamma * rstd: the factor of g where the statistics are constants.
+/// gamma * rstd, the factor of g with frozen statistics.
 template <int N>
 __device__ inline Pack<N> frozen_factor(const Backward& a, float eps, int64_t channel) {
   return device::each([eps](float gamma, float variance) { return gamma / sqrtf(variance + eps); }, device::load<N>(a.gamma + channel),
                       device::load<N>(a.variance + channel));
 }
 
-/// x or g relative to something, and products.
+/// Elementwise difference and product.
 template <int N>
 __device__ inline Pack<N> difference(const Pack<N>& a, const Pack<N>& b) {
   return device::each([](float of_a, float of_b) { return of_a - of_b; }, a, b);
@@ -199,10 +197,9 @@ __device__ inline Pack<N> product(const Pack<N>& a, const Pack<N>& b) {
   return device::each([](float of_a, float of_b) { return of_a * of_b; }, a, b);
 }
 
-// Of v4, which keeps all rows of four channels in shared memory.
+// Helpers for v4, which keeps all rows of four channels in shared memory.
 
-/// Starts copying the rows of this thread, and waits for all that it started. A thread reads back only what it copied itself, so
-/// that the data needs no barrier.
+/// Start and await the copies of this thread's rows. A thread reads only rows that it copied itself, so no barrier is needed.
 __device__ inline void start_copying(float4* to, const float* from, int64_t rows, int64_t c) {
 #pragma unroll 1
   for (int64_t r = threadIdx.x; r < rows; r += kBlock) __pipeline_memcpy_async(&to[r], from + r * c, sizeof(float4));
@@ -212,7 +209,7 @@ __device__ inline void wait_for_copies() {
   __pipeline_wait_prior(0);
 }
 
-/// visit(row) for the rows of this thread
+/// Calls visit(row) for this thread's rows.
 template <class Visit>
 __device__ inline void for_own_rows(int64_t rows, Visit visit) {
 #pragma unroll 1
@@ -220,7 +217,7 @@ __device__ inline void for_own_rows(int64_t rows, Visit visit) {
 }
 __device__ inline Pack<4> in_row(const float4* rows, int64_t r) { return device::load<4>(&rows[r].x); }
 
-/// The sums over the rows of term(x[row]), in thread 0.
+/// Sums term(x[row]) over the rows. Thread 0 gets the result.
 template <class Term>
 __device__ inline Sums<4> sum_of_rows(const float4* x, int64_t rows, Sums<4>* slots, Term term) {
   Sums<4> sums{};

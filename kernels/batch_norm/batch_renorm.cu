@@ -1,4 +1,4 @@
-// What batch renormalisation adds to batch norm: a few numbers a channel, so a thread has a channel and the launch is what it costs.
+// Per-channel corrections of batch renormalisation, one thread per channel. Launch overhead dominates the cost.
 #include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/device/cuda_check.h"
 

@@ -1,5 +1,5 @@
-// The parameters of the three kernels of a version, and what a block of theirs does: find its views, run the version's loop on
-// them. A version is a loop and a tile.
+// Kernel parameters and per-block code for the three directions. A block builds its operand views and runs the version's main loop on them.
+// A version is defined by its loop and tile size.
 #pragma once
 
 #include "kernels/conv2d/conv2d_views.cuh"
@@ -7,7 +7,7 @@
 
 namespace skewbench::conv2d {
 
-/// a and b: x and filter, dy and filter, dy and x.
+/// (a, b) is (x, filter) forward, (dy, filter) for the input gradient, and (dy, x) for the filter gradient.
 template <class Finish>
 struct Product {
   Shape shape;
@@ -52,7 +52,7 @@ inline GradientProduct product_of(const BackwardFilter& a, gemm::TileSize tile, 
   return product_of(a, tile, workspace, a.dy, by_four(a.dy, k), a.x, by_four(a.x, c), a.dfilter, by_four(a.dfilter, c), gemm::Plain{});
 }
 
-/// y: rows are pixels, columns output channels, the depth taps.
+/// Computes y. Rows are pixels, columns are output channels, and the depth runs over taps.
 template <class Loop>
 __device__ void forward_block(const ForwardProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;
@@ -65,7 +65,7 @@ __device__ void forward_block(const ForwardProduct& product, gemm::TileSize tile
   loop(x, filter, end - first, gemm::Target(product.out, gemm::DenseRows(pixel, pixels, shape.k), place.split, channel, shape.k));
 }
 
-/// dx: rows are the pixels of one part, columns input channels, the depth the part's taps.
+/// Computes dx. Rows are one part's pixels, columns are input channels, and the depth runs over the part's taps.
 template <class Loop>
 __device__ void backward_input_block(const GradientProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;
@@ -73,18 +73,18 @@ __device__ void backward_input_block(const GradientProduct& product, gemm::TileS
   const Part part(shape, static_cast<int>(place.part));
   const int64_t pixel = place.row_tile * tile.rows;
   const int channel = static_cast<int>(place.column_tile * tile.columns);
-  if (pixel >= product.n * (part.rows * part.columns)) return;  // the grid has as many blocks as the largest part
+  if (pixel >= product.n * (part.rows * part.columns)) return;  // the grid is sized for the largest part
   const int first = static_cast<int>(place.split) * product.grid.split_depth, left = part.tap_rows * part.tap_columns * shape.k - first;
   const PartPixels pixels(part, pixel, product.n);
   const PartTaps taps(shape, part, first);
   const GradientRows dy(shape, part, pixels, taps, product.a, product.a_by_four);
   const FilterColumns filter(shape, part, taps, product.b, channel, product.b_by_four);
-  // A part without taps, or one whose taps end before this split, is one step of zeros.
+  // A part with no taps in this split runs one step of zeros.
   const int depth = max(1, min(left, product.grid.split_depth));
   loop(dy, filter, depth, gemm::Target(product.out, PartRows(shape, part, pixels), place.split, channel, shape.c));
 }
 
-/// dfilter: rows are output channels, columns taps, the depth pixels.
+/// Computes dfilter. Rows are output channels, columns are taps, and the depth runs over pixels.
 template <class Loop>
 __device__ void backward_filter_block(const GradientProduct& product, gemm::TileSize tile, Loop loop) {
   const Shape& shape = product.shape;

@@ -1,14 +1,14 @@
-// Convolution, one output a thread: the definition.
+// Direct convolution with one output per thread.
 //
-// Idea       a thread walks along the sum of its output: forward over taps r, s, c; input gradient over the taps r, s that reach its
-//            pixel, and k; filter gradient over all output pixels
-// Mapping    256 threads a block, a grid that strides; consecutive lanes have consecutive channels
-// Traffic    every operand is asked for once a product, 8 bytes a multiply-add, whatever the caches hold of it; compulsory are
-//            x, filter and y once each
-// Numerics   one float accumulator an output, a fused multiply-add a product, in ascending order of the sum's indices; taps outside the
-//            image are skipped; the bias is added last
-// Limits     every problem and alignment. Beats the tiled versions where there are far fewer outputs than a tile has; loses elsewhere: no
-//            value that a thread loads is used by another one, and the filter gradient has only k r s c threads
+// Idea       Each thread evaluates the defining sum: over taps (r, s, c) forward, over k and the taps (r, s) that reach its pixel for the
+//            input gradient, and over all output pixels for the filter gradient.
+// Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive channels.
+// Traffic    Both operands are loaded for every product, 8 bytes per multiply-add before caching. The compulsory traffic is x, filter and y
+//            once each.
+// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending index order. Taps outside the image are
+//            skipped. The bias is added last.
+// Limits     Any problem and alignment. Beats the tiled versions only with far fewer outputs than a tile, because threads share no loads
+//            and the filter gradient has only k r s c threads.
 #include "kernels/conv2d/conv2d_versions.h"
 #include "kernels/device/cuda_check.h"
 
@@ -17,14 +17,14 @@ namespace {
 
 constexpr int kBlock = 256;
 
-/// visit(i) for the outputs i of this thread.
+/// Calls visit(i) for this thread's outputs.
 template <class Visit>
 __device__ void outputs_of_thread(int64_t count, Visit visit) {
-#pragma unroll 1  // here and below: the definition, once
+#pragma unroll 1  // this baseline version unrolls no loops
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += int64_t{gridDim.x} * kBlock) visit(i);
 }
 
-/// Whether output index p (or q) exists whose tap `tap` sees input index `pixel`, and which.
+/// Finds the output index p (or q) that reads input index `pixel` through `tap`. Returns false if there is none.
 __device__ bool output_of(int pixel, int tap, int outputs, const Shape& shape, int& output) {
   const int scaled = pixel + shape.pad - tap;
   output = scaled / shape.stride;
@@ -54,7 +54,7 @@ __global__ void __launch_bounds__(kBlock) conv2d_forward_v1_kernel(const __grid_
       }
     }
     if (a.bias) sum += a.bias[k];
-    a.y[i] = a.relu && sum <= 0 ? 0.0f : sum;  // a NaN stays
+    a.y[i] = a.relu && sum <= 0 ? 0.0f : sum;  // NaN propagates
   });
 }
 

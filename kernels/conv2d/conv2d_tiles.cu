@@ -1,30 +1,30 @@
-// Convolution as a matrix product over tiles in shared memory, v2 to v6. The three directions are products whose operands are
-// found where they lie in their images (conv2d_views.cuh); the versions differ by the loop over the depth (kernels/products/loops.cuh).
+// Convolution as an implicit matrix product over tiles in shared memory, v2 to v6. All three directions read their operands in place
+// (conv2d_views.cuh). The versions differ in the main loop (kernels/products/loops.cuh).
 //
-// v2 shared_tiles    a block of 256 threads computes 16 x 16 outputs and loads a tile of both operands once; 16 threads use each of its
-//                    elements. Half a byte a multiply-add, a 16th of v1's: the left operand once per 16 columns, the right one once per
-//                    16 rows. Loses to v3: two shared loads for each multiply-add
-// v3 register_tiles  128 threads compute 64 x 64 outputs, 16 terms of the sum at a time (kernels/products/tile.cuh): a thread keeps 8 x 4
-//                    of them in registers and loads 12 x 4 values with 12 instructions for 128 multiply-adds. An eighth of a byte a
-//                    multiply-add. Loses to v4: nothing is multiplied while a step is loaded
-// v4 async_copies    cp.async brings the next step into a second buffer, past the registers, while this one is multiplied: one barrier a
-//                    step instead of two, and the loads' latency hidden behind 512 multiply-adds a thread. Zeros of the padding come
-//                    from cp.async, too. v3's bits. Ahead of v1 to v3 by design, not by measurement; preferred
-// v5 tf32            v4 on tensor cores, a warp 32 x 32 outputs (kernels/products/tensor_cores.cuh): operands rounded to 11 significant
-//                    bits on their way from shared memory to mma.sync, whose rate is 7 (H100) to 8 (A100) times that of the FMA units, by
-//                    the documented peaks. A sum is off by up to (2^-10 + 2^-22) x the sum of the magnitudes, and the float additions.
-//                    Never preferred: three decimal digits instead of seven
-// v6 3xtf32          an operand is the sum of two tf32, high + low, and a product three mma.sync: low x high, high x low, high x high.
-//                    A third of v5's rate is still some 2.5 times that of the FMA units. A product is off by at most 3 x 2^-22 of itself;
-//                    sums are in float: steps of 16 terms by the tensor cores, added up rounded to nearest. An infinity gives NaN. Not
-//                    preferred until a GPU has shown where it wins
+// v2 shared_tiles    A block of 256 threads computes 16 x 16 outputs, and 16 threads use each loaded element. The left operand is read once
+//                    per 16 columns and the right once per 16 rows: 1/2 byte per multiply-add, 1/16 of v1. Loses to v3 because each
+//                    multiply-add needs two shared loads.
+// v3 register_tiles  128 threads compute 64 x 64 outputs, 16 terms at a time (kernels/products/tile.cuh). A thread keeps 8 x 4 outputs in
+//                    registers and issues 12 loads of 4 values per 128 multiply-adds. 1/8 byte per multiply-add. Loses to v4 because loads
+//                    and arithmetic do not overlap.
+// v4 async_copies    cp.async loads the next step, including padding zeros, into a second buffer during the current step. This needs one
+//                    barrier per step instead of two and hides load latency behind 512 multiply-adds per thread. Bit-identical to v3. The
+//                    default: faster than v1 to v3 by design, but not measured.
+// v5 tf32            v4 on tensor cores, with 32 x 32 outputs per warp (kernels/products/tensor_cores.cuh). Operands are rounded to 11
+//                    significant bits for mma.sync, whose documented peak is 7 (H100) to 8 (A100) times that of the FMA units. The error is
+//                    up to (2^-10 + 2^-22) x the sum of magnitudes, plus that of the float additions. Never the default, as it gives three
+//                    decimal digits instead of seven.
+// v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product: low x high, high x low, high x high. A third
+//                    of v5's rate is still about 2.5 times that of the FMA units. A product's relative error is at most 3 x 2^-22. Tensor
+//                    cores sum steps of 16 terms, which are accumulated in float with round-to-nearest. An infinity gives NaN. Not the
+//                    default until GPU timings show where it wins.
 //
-// Numerics   of v2 to v4: one float accumulator an output and split, a fused multiply-add a product, in ascending order; then the splits in
-//            order. Unsplit, and but for taps on the padding, which multiply zero here, v1's bits. So an infinite or NaN filter value
-//            reaches outputs at the edge that do not see it
-// Limits     every problem below 2^31 blocks. A long sum is split over blocks where there are few tiles (kernels/products/plan.h). From v3
-//            on, 16-byte loads where the contiguous channels of an operand are a multiple of 4 and the array aligned; otherwise 4-byte
-//            loads with a division of the tap each, as in first layers with 1 or 3 channels
+// Numerics   v2 to v4 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in
+//            order. Without splits they are bit-identical to v1, except that taps on the padding multiply zero. An infinite or NaN filter
+//            value therefore also reaches border outputs that v1 leaves finite.
+// Limits     Any problem below 2^31 blocks. With few tiles, long sums are split over blocks (kernels/products/plan.h). v3 to v6 use 16-byte
+//            loads if an operand is aligned and its channel count is a multiple of 4. Otherwise, as in first layers with 1 or 3 channels,
+//            they use 4-byte loads that each need a division of the tap index.
 #include "kernels/conv2d/conv2d_blocks.cuh"
 #include "kernels/products/loops.cuh"
 #include "kernels/products/tensor_cores.cuh"

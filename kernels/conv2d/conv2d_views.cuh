@@ -1,5 +1,4 @@
-// The operands of a convolution's matrix products (conv2d_versions.h) as views of images and filters. What an operand is:
-// kernels/products/operands.cuh.
+// Views of images and filters as matrix product operands. kernels/products/operands.cuh describes the operand interface.
 #pragma once
 
 #include "kernels/conv2d/conv2d_versions.h"
@@ -9,12 +8,12 @@ namespace skewbench::conv2d {
 
 using gemm::Source;
 
-/// x as the filter sees it: one index is an output pixel, counted over all images, the other a tap (r, s, c).
+/// Implicit im2col view of x. One index is an output pixel, counted over all images, and the other is a tap (r, s, c).
 class Patches {
  public:
   struct Pixel {
     const float* image;
-    int top, left;  // of the input that tap (0, 0) sees; negative on the padding
+    int top, left;  // input position of tap (0, 0); negative in the padding
     bool is_inside;
   };
   struct Tap {
@@ -36,7 +35,7 @@ class Patches {
   __device__ Tap tap_of_four(int i) const { return tap_at(first_tap_ + i, first_tap_ + i < taps_); }  // both multiples of 4
   __device__ Source at(const Pixel& pixel, const Tap& tap) const {
     const int row = pixel.top + tap.row, column = pixel.left + tap.column;
-    // Negative ones are large as unsigned.
+    // The unsigned comparison also rejects negative coordinates.
     const bool is_in_image =
         static_cast<unsigned>(row) < static_cast<unsigned>(shape_.h) && static_cast<unsigned>(column) < static_cast<unsigned>(shape_.w);
     return {pixel.image + (row * shape_.w + column) * shape_.c + tap.channel, is_in_image && pixel.is_inside && tap.is_inside};
@@ -53,7 +52,7 @@ class Patches {
   int first_tap_, taps_, first_pixel_, pixels_;
 };
 
-/// A of forward.
+/// Operand A of the forward pass.
 class PatchRows : public Patches {
  public:
   static constexpr bool kAlongDepth = true;
@@ -66,7 +65,7 @@ class PatchRows : public Patches {
   bool by_four;
 };
 
-/// B of the filter gradient: a row is a tap, the depth runs over pixels.
+/// Operand B of the filter gradient. Rows are taps, and the depth runs over pixels.
 class PatchColumns : public Patches {
  public:
   static constexpr bool kAlongDepth = false;
@@ -81,11 +80,11 @@ class PatchColumns : public Patches {
 };
 
 /// One of the stride^2 parts of the input gradient: pixels first_row + i * stride, first_column + j * stride, and the taps
-/// row_tap + i * stride, column_tap + j * stride. Pixel (i, j) and tap (i', j') meet in output (p + i - i', q + j - j').
+/// row_tap + i * stride, column_tap + j * stride. Pixel (i, j) and tap (i', j') correspond to output (p + i - i', q + j - j').
 struct Part {
   int row_tap, column_tap, first_row, first_column;
   int rows, columns;          // pixels of one image; may be 0
-  int tap_rows, tap_columns;  // may be 0: then dx is 0 there
+  int tap_rows, tap_columns;  // may be 0, in which case the part's dx is 0
   int p, q;
   Divisor by_taps;
 
@@ -101,17 +100,17 @@ struct Part {
     const int remainder = (tap - shape.pad) % shape.stride;
     return remainder < 0 ? remainder + shape.stride : remainder;
   }
-  __device__ static int count(int first, int extent, const Shape& shape) {  // of first, first + stride, ... below extent
+  __device__ static int count(int first, int extent, const Shape& shape) {  // counts first, first + stride, ... below extent
     return first < extent ? (extent - first - 1) / shape.stride + 1 : 0;
   }
 };
 
-/// Pixels of one part over all images, from the block's first.
+/// Pixels of one part over all images, indexed from the block's first pixel.
 class PartPixels {
  public:
   struct Pixel {
     int64_t image;
-    int row, column;  // of the part
+    int row, column;  // within the part
   };
   __device__ PartPixels(const Part& part, int64_t first, int64_t images)
       : columns_(part.columns), per_image_(part.rows * part.columns), pixels_(gemm::left_from(first, images * per_image_)) {
@@ -150,13 +149,13 @@ class PartTaps {
   int first_, taps_;
 };
 
-/// A of the input gradient: dy as the input's pixels see it.
+/// Operand A of the input gradient: dy, indexed by input pixel and tap.
 class GradientRows {
  public:
   static constexpr bool kAlongDepth = true;
   struct Row {
     const float* image;
-    int p, q;  // of the output that tap (0, 0) of the part leads to
+    int p, q;  // output position for the part's tap (0, 0)
     bool is_inside;
   };
   using Line = PartTaps::Tap;
@@ -185,7 +184,7 @@ class GradientRows {
   const float* dy_;
 };
 
-/// B of the input gradient: the filter, a row is an input channel.
+/// Operand B of the input gradient: the filter, with one row per input channel.
 class FilterColumns {
  public:
   static constexpr bool kAlongDepth = false;
@@ -194,7 +193,7 @@ class FilterColumns {
     bool is_inside;
   };
   struct Line {
-    int offset;  // of the tap's first input channel
+    int offset;  // offset of the tap's first input channel
     bool is_inside;
   };
   __device__ FilterColumns(const Shape& shape, const Part& part, const PartTaps& taps, const float* filter, int first_channel, bool by_four)
@@ -218,7 +217,7 @@ class FilterColumns {
   int channels_;
 };
 
-/// Where the input gradient of a part's pixel goes.
+/// Maps a part's pixels to rows of dx.
 class PartRows {
  public:
   __device__ PartRows(const Shape& shape, const Part& part, const PartPixels& pixels)

@@ -14,7 +14,7 @@ namespace {
 
 constexpr int64_t kPage = 4096;
 
-/// What a piece takes: whole pages where it is large, so that they can be given back.
+/// Allocation size. Large allocations take whole pages so that they can be returned to the system.
 int64_t size_of(int64_t bytes) { return round_up(bytes, bytes >= 16 * kPage ? kPage : static_cast<int64_t>(kAlignment)); }
 
 }  // namespace
@@ -54,7 +54,7 @@ void* Arena::allocate(int64_t bytes) {
 
 void Arena::release(void* piece, int64_t bytes) {
   const int64_t size = size_of(bytes);
-  // Whole pages go back to the system, and are zeros when they are touched again.
+  // Whole pages are returned to the system and read as zeros afterwards.
   if (size % kPage != 0 || madvise(piece, static_cast<std::size_t>(size), MADV_REMOVE) != 0)
     std::memset(piece, 0, static_cast<std::size_t>(size));
   released_[size].push_back(piece);

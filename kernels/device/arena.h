@@ -1,8 +1,7 @@
 // Host memory that other processes of this host may read in place.
 //
-// An anonymous file (memfd) under a range of addresses that is wide enough from the start. It has no name and is not in /dev/shm, whose
-// 64 MB in many containers do not limit it, and it is gone with the last process that has it open, however that ends. Pages
-// exist once they are written.
+// An arena is an anonymous file (memfd), mapped at its full size from the start. Pages are committed on first write. The file is not in
+// /dev/shm, which many containers limit to 64 MB. It disappears when the last process that has it open exits or is killed.
 #pragma once
 
 #include <cstddef>
@@ -14,19 +13,19 @@ namespace skewbench {
 
 class Arena {
  public:
-  /// `bytes` of addresses, of which only what is used takes memory. Refuses what the system does not grant.
+  /// Reserves `bytes` of address space. Only used pages take memory. Throws on failure.
   explicit Arena(int64_t bytes);
   ~Arena();
   Arena(const Arena&) = delete;
   Arena& operator=(const Arena&) = delete;
 
-  /// Zeroed, aligned to a cache line, large pieces to a page; null where no addresses are left.
+  /// Returns zeroed memory aligned to a cache line (to a page if large), or null if the arena is full.
   void* allocate(int64_t bytes);
   void release(void* piece, int64_t bytes);
 
   bool holds(const void* pointer) const { return pointer >= begin_ && pointer < begin_ + bytes_; }
   int64_t offset_of(const void* pointer) const { return static_cast<const std::byte*>(pointer) - begin_; }
-  int file() const { return file_; }  ///< its descriptor, which others open as /proc/PID/fd/N
+  int file() const { return file_; }  ///< descriptor, which other processes open as /proc/PID/fd/N
   int64_t bytes() const { return bytes_; }
 
  private:

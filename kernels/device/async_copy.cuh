@@ -1,11 +1,10 @@
-// Copies from global to shared memory that bypass the registers and run beside the arithmetic (cp.async, sm_80).
+// Global-to-shared copies that bypass registers and overlap with arithmetic (cp.async, sm_80).
 #pragma once
 
 namespace skewbench::device {
 
-/// Starts copying kBytes (4 or 16, both addresses multiples of it) to shared memory; unless `is_read`, fills with zeros, and
-/// `global` may be any address.
-/// Through the first-level cache: neighbouring taps of a convolution read the same inputs again.
+/// Starts copying kBytes (4 or 16) to shared memory. Both addresses must be aligned to kBytes. If `is_read` is false, writes zeros and
+/// ignores `global`. The copy goes through L1, because neighbouring convolution taps reuse the same inputs.
 template <int kBytes>
 __device__ void copy_async(float* shared, const float* global, bool is_read) {
   static_assert(kBytes == 4 || kBytes == 16, "cp.async.ca moves 4, 8 or 16 bytes");
@@ -13,7 +12,7 @@ __device__ void copy_async(float* shared, const float* global, bool is_read) {
   asm volatile("cp.async.ca.shared.global [%0], [%1], %2, %3;" ::"r"(to), "l"(global), "n"(kBytes), "r"(is_read ? kBytes : 0) : "memory");
 }
 
-/// Waits for all copies that the calling thread started. Other threads see them only behind a barrier.
+/// Waits for all copies that the calling thread started. Other threads see the data only after a barrier.
 __device__ inline void wait_for_copies() { asm volatile("cp.async.wait_all;" ::: "memory"); }
 
 }  // namespace skewbench::device

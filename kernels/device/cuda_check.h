@@ -1,5 +1,5 @@
-// Every CUDA call is checked: an error becomes a skewbench::Error that names call, file, line, and the rank and case that
-// error_context() was given. Light enough for .cu files.
+// Error checking for CUDA calls. A failure throws a skewbench::Error with the call, file, line and error_context(). Cheap to include in .cu
+// files.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -18,8 +18,8 @@ namespace skewbench::device {
     if (cuda_call_error_ != cudaSuccess) ::skewbench::device::cuda_failed(#__VA_ARGS__, cuda_call_error_, __FILE__, __LINE__); \
   } while (0)
 
-/// After <<<>>>: a launch that the device refused (grid, shared memory, no code for it). What goes wrong while a kernel
-/// runs shows at the next wait.
+/// Use after <<<>>> to detect launch errors (invalid grid, too much shared memory, no code for the device). Errors during execution surface
+/// at the next wait.
 #define CUDA_LAUNCHED(kernel)                                                                                                              \
   do {                                                                                                                                     \
     const cudaError_t cuda_launch_error_ = cudaGetLastError();                                                                             \

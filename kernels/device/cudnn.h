@@ -1,7 +1,7 @@
-// cuDNN for the vendor version of an operation: the thread's handle, checked calls, descriptors that own themselves.
+// cuDNN support for vendor versions: a per-thread handle, checked calls and RAII descriptors.
 //
-// Included by *_cudnn.cc only, so that no header of an op needs cuDNN. Such a file defines versions with number 0 and idea "cudnn".
-// cuDNN has no stand-in on the CPU, so their why_not() starts with why_no_cudnn().
+// Only *_cudnn.cc files include this, so that operation headers do not need cuDNN. They define version 0, named "cudnn". cuDNN cannot be
+// emulated on the CPU, so their why_not() starts with why_no_cudnn().
 #pragma once
 
 #include <cudnn.h>
@@ -24,11 +24,11 @@ namespace skewbench::device {
       ::skewbench::device::cudnn_failed(#__VA_ARGS__, cudnn_call_status_, __FILE__, __LINE__); \
   } while (0)
 
-/// The calling thread's handle for its selected device, set to `stream`. Made at the first call and kept until the process
-/// ends: a thread may end after the driver did.
+/// Returns the calling thread's handle for its device, bound to `stream`. The handle is created on first use and never destroyed, because a
+/// thread may outlive the driver.
 cudnnHandle_t cudnn_on(Stream stream);
 
-/// A cuDNN descriptor and its end. `Descriptor<cudnnTensorDescriptor_t, cudnnCreateTensorDescriptor, cudnnDestroyTensorDescriptor>`
+/// Owns a cuDNN descriptor.
 template <class Handle, cudnnStatus_t (*create)(Handle*), cudnnStatus_t (*destroy)(Handle)>
 class Descriptor {
  public:
@@ -49,7 +49,7 @@ class Descriptor {
 
 using TensorDescriptor = Descriptor<cudnnTensorDescriptor_t, cudnnCreateTensorDescriptor, cudnnDestroyTensorDescriptor>;
 
-/// A dense float32 tensor [n,h,w,c]. Throws with the sizes where one does not fit into cuDNN's int.
+/// Describes a dense float32 tensor [n,h,w,c]. Throws if a size does not fit into an int.
 TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c);
 
 }  // namespace skewbench::device

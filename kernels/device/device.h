@@ -1,8 +1,8 @@
-// The CUDA device as the rest of the suite sees it: memory, copies, streams, events. No CUDA header is needed to include
-// this, so code that only passes device pointers on is compiled by the ordinary compiler.
+// Wrappers for CUDA memory, copies, streams and events. This header needs no CUDA header, so the host compiler can build code that only
+// passes device pointers around.
 //
-// Built only where nvcc is (device_cuda.cc). A pointer to device memory must never be read or written by the host: under
-// kernels/cuda_on_cpu, where device memory lies behind addresses that the host cannot touch, that is a crash.
+// Implemented in device_cuda.cc, which is built only with nvcc. The host must never dereference a device pointer. Under
+// kernels/cuda_on_cpu, doing so crashes.
 #pragma once
 
 #include <cstddef>
@@ -21,44 +21,43 @@ struct Properties {
   int major = 0, minor = 0;  ///< compute capability
   int multiprocessors = 0;
   int64_t memory_bytes = 0;
-  int64_t cache_bytes = 0;             ///< of the last level, which all multiprocessors share
+  int64_t cache_bytes = 0;             ///< last-level cache, shared by all multiprocessors
   int64_t shared_bytes_per_block = 0;  ///< with opt-in
-  bool is_on_cpu = false;              ///< translated kernels on the CPU: nothing about it is a GPU timing
+  bool is_on_cpu = false;              ///< translated kernels run on the CPU, so timings are not GPU timings
 };
 
-/// Empty where a CUDA program can run; otherwise one sentence that says what is missing (no device, a driver older than
-/// the toolkit, a device below sm_80).
+/// Returns why CUDA cannot run (no device, a driver older than the toolkit, a device below sm_80), or "" if it can.
 std::string why_unusable();
 
 /// Whether the program is linked with cuDNN.
 bool has_cudnn();
 
-/// Empty where cuDNN can be called; otherwise one sentence: not built in, no device, kernels that run on the CPU, a cuDNN
-/// that does not start. Answered once per process.
+/// Returns why cuDNN cannot run (not built in, no device, kernels run on the CPU, failed initialisation), or "" if it can. Evaluated once
+/// per process.
 std::string why_no_cudnn();
 
-/// Makes device `index % count` the calling thread's. Throws why_unusable().
+/// Selects device `index % count` for the calling thread. Throws if CUDA is unusable.
 void select(int index);
 
-Properties properties();  ///< of the selected device
-int count();              ///< devices that this process sees
+Properties properties();  ///< describes the selected device
+int count();              ///< number of devices visible to this process
 
-/// Device memory, 256-byte aligned. Throws with the sizes where there is not enough; zero bytes give null.
+/// Allocates 256-byte aligned device memory. Returns null for zero bytes. Throws if out of memory.
 void* allocate(int64_t bytes);
 void release(void* pointer) noexcept;
-/// Page-locked host memory: what an asynchronous copy needs to be one.
+/// Allocates page-locked host memory, which asynchronous copies require.
 void* allocate_pinned(int64_t bytes);
 void release_pinned(void* pointer) noexcept;
 
-/// Asynchronous on `stream`; host memory must stay unchanged until the stream was waited for.
+/// Asynchronous on `stream`. Host memory must stay unchanged until the stream is synchronised.
 void copy_to_device(void* device, const void* host, int64_t bytes, Stream stream);
 void copy_to_host(void* host, const void* device, int64_t bytes, Stream stream);
 void copy_on_device(void* to, const void* from, int64_t bytes, Stream stream);
 void fill_bytes(void* device, int value, int64_t bytes, Stream stream);
 
-void wait(Stream stream);  ///< returns when everything on the stream is done; throws what went wrong there
+void wait(Stream stream);  ///< blocks until the stream is idle; throws if its work failed
 
-/// A stream of its own, not ordered against the default stream.
+/// Owns a stream that does not synchronise with the default stream.
 class OwnedStream {
  public:
   OwnedStream();
@@ -71,7 +70,7 @@ class OwnedStream {
   Stream stream_ = nullptr;
 };
 
-/// A point in a stream that another stream can wait for, or that is timed.
+/// A point in a stream, for synchronisation or timing.
 class Event {
  public:
   Event();
@@ -79,9 +78,9 @@ class Event {
   Event(const Event&) = delete;
   Event& operator=(const Event&) = delete;
   void record(Stream stream);
-  void hold(Stream stream);            ///< `stream` goes on only after this event
-  void wait();                         ///< the host waits
-  double seconds_since(Event& start);  ///< both recorded and done
+  void hold(Stream stream);            ///< makes `stream` wait for this event
+  void wait();                         ///< blocks the host
+  double seconds_since(Event& start);  ///< both events must have completed
 
  private:
   CUevent_st* event_ = nullptr;

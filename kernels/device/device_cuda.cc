@@ -9,7 +9,7 @@
 namespace skewbench::device {
 
 void cuda_failed(const char* call, cudaError_t error, const char* file, int line) {
-  (void)cudaGetLastError();  // an error that is not sticky must not be found again by the next check
+  (void)cudaGetLastError();  // clear a non-sticky error so that the next check does not see it
   const std::string& context = error_context();
   fail("{} failed: {} ({}) at {}:{}{}{}", call, cudaGetErrorString(error), cudaGetErrorName(error), file, line, context.empty() ? "" : ", ",
        context);
@@ -96,7 +96,7 @@ void* allocate_pinned(int64_t bytes) {
 
 void release_pinned(void* pointer) noexcept { (void)cudaFreeHost(pointer); }
 
-// Nothing to move: no address need be one.
+// Empty copies are skipped, so their pointers may be invalid.
 void copy_to_device(void* device, const void* host, int64_t bytes, Stream stream) {
   if (bytes > 0) CUDA_CALL(cudaMemcpyAsync(device, host, static_cast<std::size_t>(bytes), cudaMemcpyHostToDevice, stream));
 }

@@ -1,4 +1,4 @@
-// Marks the host's waits for the device. CUDA spins in them, so a watchdog cannot tell them from computing by processor time.
+// Marks host waits for the device. CUDA busy-waits, so the watchdog cannot distinguish them from computation by CPU time.
 #pragma once
 
 #include <atomic>
@@ -6,9 +6,9 @@
 
 namespace skewbench::device {
 
-/// Lives for the length of one wait.
+/// Scope guard for one wait.
 struct HostWait {
-  static inline std::atomic<uint64_t> count{0};  ///< beginnings and ends so far: odd during a wait
+  static inline std::atomic<uint64_t> count{0};  ///< incremented on entry and exit, so odd during a wait
   HostWait() { ++count; }
   ~HostWait() { ++count; }
 };

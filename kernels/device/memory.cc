@@ -40,7 +40,7 @@ Block::Block(Memory memory, int64_t bytes) : memory_(memory), bytes_(bytes) {
   REQUIRE(bytes >= 0, "{} bytes of memory cannot be allocated", bytes);
   if (bytes == 0) return;
   if (memory.arena()) data_ = memory.arena()->allocate(bytes);
-  if (data_) return;  // zeros
+  if (data_) return;  // already zeroed
   data_ = memory.on_device() ? device::allocate(bytes) : ::operator new(static_cast<std::size_t>(bytes), std::align_val_t(kAlignment));
   memory.zero(data_, bytes);
 }

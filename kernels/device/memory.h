@@ -1,7 +1,7 @@
-// Where the vectors of a run live: in host memory, or on a CUDA device. What is written over Memory is one program for both.
+// A common interface to host and CUDA device memory, so that the same code runs on both.
 //
-// On the device everything happens in the order of one queue (queue.h) and nothing waits unless it says so. The host must
-// never touch what a device pointer names; upload() and download() are the only ways across.
+// Device work runs in order on one queue (queue.h) and is asynchronous unless stated otherwise. The host must never dereference a device
+// pointer. Use upload() and download() instead.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +18,8 @@ class Queue;
 /// `host`: always host memory, for values that host code reads and writes directly (counters, settings, mixing weights).
 enum class Location { compute, host };
 
-/// The host's memory, that part of it which other processes read (arena.h), or a device's with the queue of all work on it. A value,
-/// passed and kept freely; queue and arena outlive it.
+/// A cheap, copyable handle to a memory space: host memory, shared host memory (arena.h), or device memory with its queue. The queue or
+/// arena must outlive it.
 class Memory {
  public:
   Memory() = default;
@@ -28,16 +28,16 @@ class Memory {
 
   bool on_device() const { return queue_ != nullptr; }
   device::Queue& queue() const { return *queue_; }  ///< only on a device
-  Arena* arena() const { return arena_; }           ///< null where nobody else reads
+  Arena* arena() const { return arena_; }           ///< null unless shared with other processes
 
-  /// Both in this memory, not overlapping.
+  /// Copies within this memory. The ranges must not overlap.
   void copy(void* to, const void* from, int64_t bytes) const;
   void zero(void* to, int64_t bytes) const;
-  /// From the host; what `host` points to may be changed at once.
+  /// Copies from the host. The caller may reuse `host` immediately.
   void upload(void* to, const void* host, int64_t bytes) const;
-  /// To the host, where it lies when this returns: waits for everything before.
+  /// Copies to the host. Blocks until the copy and all earlier work are done.
   void download(void* host, const void* from, int64_t bytes) const;
-  /// Returns when all work so far is done; throws what went wrong in it.
+  /// Blocks until all earlier work is done. Throws if it failed.
   void wait() const;
 
  private:
@@ -45,7 +45,7 @@ class Memory {
   Arena* arena_ = nullptr;
 };
 
-/// Bytes in a memory, zeroed, aligned to a cache line at least.
+/// An owned, zero-initialised allocation, aligned to at least a cache line.
 class Block {
  public:
   Block() = default;
@@ -72,7 +72,7 @@ class Block {
   int64_t bytes_ = 0;
 };
 
-/// Elements in a memory, zeroed. Grows where it is asked to; what it held is then lost.
+/// A typed, zero-initialised array. Growing it with at_least() discards its contents.
 template <class T>
 class Buffer {
  public:
@@ -84,7 +84,7 @@ class Buffer {
   T* at_least(int64_t size) {
     if (this->size() < size) {
       const Memory memory = block_.memory();
-      block_ = Block();  // first, so that the old and the larger one are not both there
+      block_ = Block();  // free first, to limit peak memory
       block_ = Block(memory, size * static_cast<int64_t>(sizeof(T)));
     }
     return data();

@@ -1,4 +1,4 @@
-// Memory on a device: what is copied arrives, in order, also where the host goes on at once; the versions that a queue chooses.
+// Tests of device memory (asynchronous copies complete in order) and of the queue's choice of kernel versions.
 #include "kernels/device/memory.h"
 
 #include <numeric>
@@ -44,7 +44,7 @@ TEST(MemoryCuda, UploadedMemoryMayBeChangedAtOnce) {
   const Memory memory(queue);
   std::vector<Buffer<int32_t>> buffers;
   std::vector<int32_t> values;
-  for (int i = 0; i < 30; ++i) {  // more than there are places for uploads under way, and longer each time
+  for (int i = 0; i < 30; ++i) {  // more uploads than staging buffers, each longer than the last
     buffers.emplace_back(memory, 10 + i);
     values = sequence(i, 10 + i);
     memory.upload(buffers.back().data(), values.data(), 4 * (10 + i));
@@ -68,7 +68,7 @@ TEST(MemoryCuda, CopiesAndZerosAreInOrder) {
   EXPECT_EQ(download(b, memory), want);
 }
 
-// Two versions that write their number; the second refuses odd ones, for which it would need more memory than there is.
+// Two versions that write their own number. The second rejects odd values, for which its workspace would be impossibly large.
 struct Number {
   int32_t value;
   int32_t* out;

@@ -1,5 +1,5 @@
-// N neighbouring floats that a thread loads, computes and stores together. N is 1 or 4; 4 takes 16-byte accesses, so the
-// address must be a multiple of 16. For .cu files.
+// N adjacent floats that a thread loads, computes and stores together. N is 1 or 4. A pack of 4 uses 16-byte accesses and must be 16-byte
+// aligned. For .cu files.
 #pragma once
 
 namespace skewbench::device {
@@ -20,7 +20,7 @@ __device__ inline Pack<N> load(const float* from) {
   }
 }
 
-/// To global memory. In assembly, because nvcc takes the assignment of a float4 apart where it no longer sees that `to` is aligned.
+/// Stores to global memory. Uses assembly because nvcc splits a float4 store when it cannot prove that `to` is aligned.
 template <int N>
 __device__ inline void store(float* to, const Pack<N>& value) {
   if constexpr (N == 4)
@@ -30,7 +30,7 @@ __device__ inline void store(float* to, const Pack<N>& value) {
   else *to = value.of[0];
 }
 
-/// compute(float of each argument ...) element by element.
+/// Applies `compute` elementwise to the packs.
 template <int N, class Compute, class... Packs>
 __device__ inline Pack<N> each(Compute compute, const Pack<N>& first, const Packs&... others) {
   Pack<N> result;

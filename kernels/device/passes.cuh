@@ -1,5 +1,4 @@
-// Passes over whole arrays on both sides of a norm, for its versions without fusion: the addition and the ReLU behind it, and the gradient
-// that they let through.
+// Separate passes for unfused normalisation kernels: the residual addition and ReLU after the norm, and their gradient.
 #pragma once
 
 #include <limits>
@@ -11,7 +10,7 @@ namespace skewbench::device {
 
 constexpr int kPassThreads = 256;
 
-// residual: null if there is none; least: 0 or, without a ReLU, -inf
+// `residual` may be null. `least` is 0 with a ReLU and -inf without.
 static __global__ void __launch_bounds__(kPassThreads) add_relu_kernel(int64_t count, float* y, const float* residual, float least) {
 #pragma unroll 1
   for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count; i += int64_t{gridDim.x} * kPassThreads) {
@@ -28,7 +27,7 @@ static __global__ void __launch_bounds__(kPassThreads) passed_gradient_kernel(in
     g[i] = !y || y[i] > 0 ? dy[i] : 0.0f;
 }
 
-/// y = y + residual, then max(y, 0) with relu; nothing where there is neither. residual may be null.
+/// Adds `residual` to y unless it is null, then applies the ReLU if `relu` is set.
 inline void add_and_relu(int64_t count, float* y, const float* residual, bool relu, Stream stream) {
   if (!residual && !relu) return;
   const float least = relu ? 0 : -std::numeric_limits<float>::infinity();
@@ -36,8 +35,8 @@ inline void add_and_relu(int64_t count, float* y, const float* residual, bool re
   CUDA_LAUNCHED(add_relu_kernel);
 }
 
-/// The gradient that the ReLU lets through: dy itself without a ReLU (y is null); otherwise written to dresidual, or to dx where that is
-/// not wanted (null). dresidual is written in any case if it is wanted.
+/// Returns dy masked by the ReLU (y is null without a ReLU). The result is stored in dresidual if that is not null, and otherwise in dx. If
+/// both y and dresidual are null, returns dy itself.
 inline const float* passed_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx, Stream stream) {
   if (!y && !dresidual) return dy;
   float* const g = dresidual ? dresidual : dx;

@@ -28,10 +28,10 @@ void Queue::upload(void* to, const void* host, int64_t bytes) {
 
 void* Queue::scratch(int64_t bytes) {
   if (scratch_.bytes() < bytes) {
-    wait(stream());  // a kernel may still use what is given back
+    wait(stream());  // a kernel may still be using the old buffer
     scratch_ = Array<std::byte>();
     scratch_ = Array<std::byte>(bytes);
-    fill_bytes(scratch_.data(), 0, bytes, stream());  // kernels read 16 bytes at once, also where they use fewer
+    fill_bytes(scratch_.data(), 0, bytes, stream());  // 16-byte loads may include bytes that were never written
   }
   return scratch_.data();
 }

@@ -1,8 +1,8 @@
-// Reductions over a warp and over a block by shuffles, in a fixed order. For .cu files.
+// Warp and block reductions with shuffles, in a fixed order. For .cu files.
 //
-// What is reduced is a type whose zeroes (T{}) are neutral, with merge(other), which adds `other` to it, and down(offset), the
-// value of the lane `offset` above. Shuffles go down only: of each class of lanes the lowest ends up with the result, the
-// others with a part of it. Loops whose turns are not known stay loops: unrolled, they would only be longer.
+// The reduced type T needs an identity T{}, merge(other), and down(offset), which returns the value of lane + offset. Only the lowest lane
+// of each residue class gets the full result. The others hold partial results. Loops with unknown trip counts are not unrolled, as that
+// would only enlarge the code.
 #pragma once
 
 #include "kernels/device/launch.h"
@@ -27,8 +27,8 @@ struct Sums {
   }
 };
 
-/// Count, mean and sum of squared deviations from it, of numbers that come one at a time (Welford, Technometrics 1962) or as
-/// the moments of others (Chan, Golub and LeVeque, 1983). The count is exact up to 2^24 and approximate beyond.
+/// Count, mean and sum of squared deviations. add() takes one value (Welford, Technometrics 1962) and merge() takes other moments (Chan,
+/// Golub and LeVeque, 1983). The count is exact up to 2^24 and approximate beyond.
 struct Moments {
   float count, mean, squares;
   __device__ void add(float value) {
@@ -38,7 +38,7 @@ struct Moments {
     squares = fmaf(delta, value - mean, squares);
   }
   __device__ void merge(const Moments& other) {
-    if (other.count == 0) return;  // nothing to add; and two empty ones would divide by zero
+    if (other.count == 0) return;  // also avoids 0 / 0 when both are empty
     const float before = count, delta = other.mean - mean;
     count += other.count;
     const float share = other.count / count;
@@ -48,18 +48,18 @@ struct Moments {
   __device__ Moments down(int offset) const { return {lane_above(count, offset), lane_above(mean, offset), lane_above(squares, offset)}; }
 };
 
-/// Over those of the first kLanes lanes of a warp whose numbers agree modulo kClasses (both powers of two); the result of class i is in
-/// lane i. All 32 lanes must arrive.
+/// Reduces the first kLanes lanes of a warp, grouped by lane index modulo kClasses (both powers of two). Lane i gets the result of class i.
+/// All 32 lanes must call it.
 template <int kLanes = kWarp, int kClasses = 1, class T>
 __device__ inline void reduce_lanes(T& value) {
 #pragma unroll
   for (int offset = kLanes / 2; offset >= kClasses; offset /= 2) value.merge(value.down(offset));
 }
 
-inline constexpr int kMostWarps = 8;  ///< of a block in the reductions below, that is 256 threads
+inline constexpr int kMostWarps = 8;  ///< per block in the reductions below (256 threads)
 
-/// Over the block, whose threads are whole warps and all arrive; the result is in thread 0. `slots` has an element a warp and
-/// may be used again after the next barrier.
+/// Reduces over a block of whole warps into thread 0. All threads must call it. `slots` has one element per warp and may be reused after
+/// the next barrier.
 template <class T>
 __device__ inline void reduce_block(T& value, T* slots) {
   reduce_lanes(value);
@@ -78,13 +78,13 @@ __device__ inline void reduce_whole_block(T& value, T* slots) {
   if (threadIdx.x % kWarp == 0) slots[threadIdx.x / kWarp] = value;
   __syncthreads();  // the slots are written
   if (threadIdx.x < kWarp) {
-    value = slots[min(static_cast<int>(threadIdx.x), kMostWarps - 1)];  // of the lanes behind them no result is asked
+    value = slots[min(static_cast<int>(threadIdx.x), kMostWarps - 1)];  // results of higher lanes are unused
     reduce_lanes<kMostWarps>(value);
   }
 }
 
-/// The second half of a reduction over the threads of the block whose numbers agree modulo `classes`, when each warp has reduced its
-/// lanes; the result of class i is in thread i. `slots` has `classes` elements a warp and may be used again after the next barrier.
+/// Combines per-warp results, grouped by thread index modulo `classes`. Thread i gets the result of class i. `slots` has `classes` elements
+/// per warp and may be reused after the next barrier.
 template <class T>
 __device__ inline void reduce_warps(T& value, int classes, int warps, T* slots) {
   const int lane = threadIdx.x % kWarp, warp = threadIdx.x / kWarp;
@@ -98,7 +98,7 @@ __device__ inline void reduce_warps(T& value, int classes, int warps, T* slots) 
   while (++other < warps);
 }
 
-/// Over the threads of the block whose numbers agree modulo `classes` (a power of two up to 32), as reduce_block().
+/// Like reduce_block(), but grouped by thread index modulo `classes` (a power of two up to 32).
 template <class T>
 __device__ inline void reduce_block_classes(T& value, int classes, T* slots) {
 #pragma unroll 1

@@ -1,9 +1,8 @@
-// State is declared once: every array that outlives a step, by name, scope, type and length.
+// The table of all arrays that outlive a step, each declared once by name, scope, type and length.
 //
-// Algorithms, schemes, codecs and streams declare their arrays here and hold nothing else between steps. Allocation,
-// memory report, checkpoint and determinism check walk the list. A rank allocates the arrays of its own workers, and
-// of the directed edges that its workers send on. Vectors lie in the run's memory, which may be a device's; records on
-// the host.
+// Algorithms, schemes, codecs and streams declare their arrays here and keep no other state between steps. Allocation, the memory report,
+// checkpoints and the determinism check iterate over this table. A rank allocates arrays for its own workers and their outgoing edges. An
+// array's Location selects the run's memory, which may be on a device, or host memory.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +18,7 @@
 namespace skewbench {
 
 enum class Scope { worker, edge, global };
-enum class Keep { kept, scratch };  ///< whether an array outlives a step; only what does belongs into a checkpoint
+enum class Keep { kept, scratch };  ///< whether an array outlives a step; only kept arrays are checkpointed
 enum class ScalarType { f32, f64, i32, i64 };
 
 template <class T>
@@ -45,7 +44,7 @@ const char* to_string(Scope scope);
 
 class StateTable {
  public:
-  /// Whose an array is: {worker, -1}, {from, to} of a directed edge, or {-1, -1} for a global one.
+  /// Owner of an array: {worker, -1}, {from, to} for a directed edge, or {-1, -1} if it is global.
   using Owner = std::pair<int, int>;
 
   struct Array {
@@ -59,16 +58,16 @@ class StateTable {
     std::vector<Block> memory;  ///< one zeroed block per owner
   };
 
-  /// A table for a rank that hosts workers first .. last - 1; its vectors lie in `memory`.
+  /// Creates the table of a rank that hosts workers [first, last). Location::compute arrays are allocated in `memory`.
   StateTable(int first, int last, Memory memory = {}) : first_(first), last_(last), memory_(memory) {}
 
-  /// Declares and allocates, zeroed; returns the handle. A name may be declared once.
+  /// Declares a zero-initialised array and returns its handle. Names must be unique.
   int declare_worker(std::string name, ScalarType type, int64_t length, Location location = Location::compute, Keep keep = Keep::kept);
   int declare_global(std::string name, ScalarType type, int64_t length, Location location = Location::compute);
-  /// `edges`: (from, to) of every edge of the topology; those whose sender is hosted here get memory.
+  /// `edges` lists (from, to) for the whole topology. Only edges whose sender is on this rank are allocated.
   int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges, Location location = Location::compute);
 
-  /// What grows while a run goes on, so that no array can hold it: numbers, written and read back worker by worker.
+  /// State that grows during a run and so has no fixed length. Callbacks save and restore it per worker.
   struct Growing {
     std::string name;
     std::function<std::vector<int64_t>(int worker)> write;
@@ -81,7 +80,7 @@ class StateTable {
   int last() const { return last_; }
   Memory memory() const { return memory_; }
 
-  /// What an owner holds; refuses another type than the declared one, and an owner of another rank.
+  /// Returns an owner's array. Throws if T is not the declared type or the owner is on another rank.
   template <class T>
   std::span<T> worker(int handle, int id) {
     return view<T>(handle, static_cast<std::size_t>(id - first_));

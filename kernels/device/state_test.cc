@@ -1,4 +1,4 @@
-// The table of declared state: who gets memory, of which size, and what is refused.
+// Tests of StateTable: ownership, sizes and errors.
 #include "kernels/device/state.h"
 #include "kernels/testing/test_arrays.h"
 

@@ -1,26 +1,25 @@
-// ReLU, addition and image conversion: the compulsory bytes, each input read once, the output written once.
+// ReLU, addition and image conversion. Each input is read once and the output is written once.
 //
-// v1 grid_stride   an element a thread: element i, i + threads, i + 2 threads ... of a grid that strides. Consecutive lanes have
-//                  consecutive elements, so a warp's access is one 128-byte line. Any count >= 1 up to 2^63 / 4, any alignment of 4
-// v2 four_at_once  four neighbouring elements with one instruction each: a quarter of v1's memory instructions and address arithmetic
-//                  for the same bytes. The tail of up to three elements is left to the first threads of the grid. All pointers
-//                  multiples of 16, images of 4
+// v1 grid_stride   Grid-stride loop over single elements. A warp's access is one 128-byte line. Any count from 1 to 2^63 / 4, with 4-byte
+//                  alignment.
+// v2 four_at_once  Four adjacent elements per access, for a quarter of v1's memory instructions and address arithmetic. The first threads
+//                  of the grid handle the tail of up to three elements. Pointers must be 16-byte aligned, and images 4-byte aligned.
 //
-// Images     v2's grid covers all elements, nothing strides, so that the channel of a thread's first element is worked out in 32 bits; 4
-//            bytes a load, as many as make one 16-byte store. Means and scales from the cache. At most 65,535 channels
-// Dropout    a thread has the four elements of a Philox block: 40 multiplications for 16 bytes in and out. A grid's x is the sample; up to
-//            2^26 elements of it, at any alignment
-// Channels   a warp has a pixel, its lanes neighbouring channels: whole lines where the channels are many, of any strides
-// Numerics   one rounding an element, the same as the reference; a NaN passes through the ReLU
+// Images     v2 does not stride, so a thread computes its first channel in 32 bits. Each 4-byte load feeds one 16-byte store. Means and
+//            scales come from the cache. At most 65,535 channels.
+// Dropout    A thread handles the four elements of a Philox block: 40 multiplications per 16 bytes in and out. blockIdx.x selects the
+//            sample, which may have up to 2^26 elements at any alignment.
+// Channels   One warp per pixel, with lanes on adjacent channels. Many channels give full cache lines. Any strides.
+// Numerics   One rounding per element, as in the reference. The ReLU propagates NaN.
 #include "kernels/device/cuda_check.h"
 #include "kernels/elementwise/elementwise.h"
 
 namespace skewbench::elementwise {
 namespace {
 
-constexpr int kBlock = 256;  // eight warps: enough to fill an SM with 8 blocks of it, few enough for any register count
+constexpr int kBlock = 256;  // eight such blocks fill an SM, and one block fits at any register count
 
-// out[i] = compute(in[i]...) for the elements of this thread. v2: four at once below count - count % 4, one at a time behind it.
+// Sets out[i] = compute(in[i]...) for this thread's elements. v2 handles four at a time, and the last count % 4 singly.
 template <int version, class Compute, class... Pointers>
 __device__ void apply(int64_t count, float* out, Compute compute, const Pointers*... in) {
   const int64_t step = int64_t{gridDim.x} * kBlock, thread = int64_t{blockIdx.x} * kBlock + threadIdx.x;
@@ -61,7 +60,7 @@ __global__ void image_to_real_v1_kernel(int64_t count, int64_t channels, const u
   }
 }
 
-// One byte of an image, and on to the next element's channel.
+// Normalises one image byte and advances `c` to the next element's channel.
 __device__ float real(unsigned char value, const float* mean, const float* scale, unsigned& c, unsigned channels) {
   const float result = (static_cast<float>(value) - mean[c]) * scale[c];
   c = c + 1 == channels ? 0 : c + 1;

@@ -1,19 +1,17 @@
-// EvoNorm-S0. Two passes for the variance (mean, then squared deviations), a third for y; backward one for the sums, one for dx.
+// EvoNorm-S0. Forward makes three passes (mean, squared deviations, y) and backward makes two (sums, dx).
 //
-// v1 two_pass               a block per sample and group, threads over its [pixels, k] elements in memory order, k = c / groups. At one
-//                           channel a group, as a ResNet-20 has it, 4 bytes of every 32-byte sector; neighbouring blocks read the rest
-//                           from the second-level cache. Any problem with groups of 2^30 elements
-// v2 four_channels          a block per slab: four neighbouring channels, or a group where that is more. With groups of one or two
-//                           channels it carries four or two at once, so that every access is 16 bytes whatever the group. c a multiple
-//                           of 4, k a power of two up to 128, arrays at multiples of 16 bytes
-// v3 slab_in_shared_memory  v2 with the slab kept in shared memory: the first walk loads it, the others cost no traffic. A thread reads
-//                           back only what it stored, so the data needs no barrier, and a warp's accesses are free of bank conflicts.
-//                           v2's bits. A slab of at most 88 KiB (backward: x and dy together): a ResNet-20's on 32x32 pixels is 16 KiB
+// v1 two_pass               One block per sample and group covers [pixels, k] in memory order, k = c / groups. With k = 1, as in ResNet-20,
+//                           it uses 4 bytes per 32-byte sector, and adjacent blocks read the rest from L2. Groups of up to 2^30 elements.
+// v2 four_channels          One block per slab: four adjacent channels, or one group if that is larger. Small groups share a slab, so every
+//                           access is 16 bytes. Needs c divisible by 4, k a power of two up to 128, and 16-byte aligned arrays.
+// v3 slab_in_shared_memory  v2 with the slab in shared memory, so only the first pass causes traffic. A thread reads only its own data,
+//                           without barriers or bank conflicts. Bit-identical to v2. Slabs of up to 88 KiB (backward: x and dy together).
+//                           ResNet-20 on 32x32 pixels needs 16 KiB.
 //
-// Mapping    up to 256 threads; all quads of a thread have the same four channels
-// Traffic    of v1 and v2: x three times and y once (16 bytes an element), backward x and dy twice, dx once (20); of v3 8 and 12
-// Numerics   float, relative to the group's first element, so that a mean which dwarfs the spread costs nothing; sums by threads,
-//            warps and the block, in v2 per channel first. The parameters' gradients are added sample by sample. Deterministic
+// Mapping    Up to 256 threads. A thread keeps the same four channels for all its quads.
+// Traffic    Bytes per element: v1 and v2 16 forward (x three times, y once) and 20 backward (x and dy twice, dx once), v3 8 and 12.
+// Numerics   Float, relative to the group's first element, so a large mean loses no precision. Sums go by thread, warp and block, in v2 per
+//            channel first. Parameter gradients are added in sample order. Deterministic.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/device/reduce.cuh"
@@ -27,12 +25,12 @@ using device::kWarp;
 using device::Pack;
 using device::Sums;
 
-constexpr int kMostThreads = kMostWarps * kWarp;  // of a block
+constexpr int kMostThreads = kMostWarps * kWarp;  // per block
 
-// Whole warps, no more than have something to do.
+// Rounds `items` up to whole warps, at most kMostThreads.
 int threads_for(int items) { return items < kMostThreads ? static_cast<int>(ceil_div(items, kWarp)) * kWarp : kMostThreads; }
 
-// 1 / (1 + e^-x) by one exponential of the special function unit; its error is |x| roundings. Far below zero it is 0.
+// 1 / (1 + e^-x) with one special function unit exponential. The error is |x| roundings. Returns 0 for very negative x.
 __device__ float sigmoid(float x) { return 1.0f / (1.0f + exp2f(x * -1.44269504f)); }  // -log2(e)
 
 __device__ float activation(float x) { return x * sigmoid(x); }
@@ -45,7 +43,7 @@ __device__ float slope_of_activation(float x) {
 
 __device__ float rstd_of(float squares, float freedom, float eps) { return 1.0f / sqrtf(squares / freedom + eps); }
 
-// Of (x - mean) in dx; sum: that of dy * gamma * s over the group.
+// Coefficient of (x - mean) in dx. `sum` is the sum of dy * gamma * s over the group.
 __device__ float slope_of(float rstd, float freedom, float sum) { return rstd * rstd * rstd / freedom * sum; }
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
@@ -57,11 +55,11 @@ struct Group {
         size(static_cast<int>(problem.group_size())), groups(static_cast<unsigned>(problem.groups)), c(problem.c), eps(problem.eps) {}
   int threads() const { return threads_for(size); }
   __device__ int64_t sample() const { return blockIdx.x / groups; }
-  __device__ int64_t channel() const { return int64_t{blockIdx.x % groups} * k; }  // the first
+  __device__ int64_t channel() const { return int64_t{blockIdx.x % groups} * k; }  // first channel
   __device__ int64_t base() const { return sample() * pixels * c + channel(); }
   __device__ float freedom() const { return static_cast<float>(size - 1); }
 
-  // visit(offset, channel) for this thread's elements
+  // Calls visit(offset, channel) for this thread's elements.
   template <class Visit>
   __device__ void for_elements(Visit visit) const {
 #pragma unroll 1
@@ -83,7 +81,7 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_forward_v1_kernel(Forwa
   group.for_elements([&](int64_t at, int64_t) { sum.of[0] += a.x[at] - pivot; });
   device::reduce_block(sum, slots);
   if (threadIdx.x == 0) shared_mean = sum.of[0] / static_cast<float>(group.size);
-  __syncthreads();  // the mean is there, and the slots are read
+  __syncthreads();  // the mean is ready and the slots are free
 
   const float mean = shared_mean;
   Sums<1> squares{};
@@ -97,7 +95,7 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_forward_v1_kernel(Forwa
     a.mean[blockIdx.x] = pivot + mean;
     a.rstd[blockIdx.x] = shared_rstd;
   }
-  __syncthreads();  // rstd is there
+  __syncthreads();  // rstd is ready
 
   const float rstd = shared_rstd;
   group.for_elements([&](int64_t at, int64_t channel) { a.y[at] = fmaf(activation(a.x[at]), a.gamma[channel] * rstd, a.beta[channel]); });
@@ -108,8 +106,8 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_backward_v1_kernel(Back
   __shared__ Sums<2> slots[kMostWarps];
   __shared__ float shared_slope;
   const float mean = a.mean[blockIdx.x], rstd = a.rstd[blockIdx.x];
-  __builtin_assume(group.k > 0);  // the loop need not ask before the first turn
-  float sum = 0;                  // of dy * gamma * s over the group, in thread 0
+  __builtin_assume(group.k > 0);  // removes the loop's entry check
+  float sum = 0;                  // group sum of dy * gamma * s, in thread 0
   for (int j = 0; j < group.k; ++j) {
     Sums<2> sums{};
     const int64_t channel = group.channel() + j;
@@ -127,10 +125,10 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_backward_v1_kernel(Back
         to[a.n * group.c] = sums.of[1];
       }
     }
-    __syncthreads();  // the slots are read, before the next channel's sums are written there
+    __syncthreads();  // frees the slots for the next channel
   }
   if (threadIdx.x == 0) shared_slope = slope_of(rstd, group.freedom(), sum);
-  __syncthreads();  // the slope is there
+  __syncthreads();  // the slope is ready
 
   const float slope = shared_slope;
   group.for_elements([&](int64_t at, int64_t channel) {
@@ -141,8 +139,8 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_backward_v1_kernel(Back
 
 // --- v2 and v3 -----------------------------------------------------------------------------------------------------
 
-// Sizes. k = c / groups is a power of two up to 128. A slab's quads of a pixel are a power of two up to 32, and so are the
-// columns of threads: all quads of a thread have the same channels.
+// Slab dimensions. k = c / groups is a power of two up to 128. The number of quads per pixel is a power of two up to 32 and equals the
+// number of thread columns, so a thread always handles the same channels.
 struct Slab {
   explicit Slab(const Problem& problem) : c(problem.c), eps(problem.eps) {
     const int64_t k = problem.c / problem.groups;
@@ -159,21 +157,21 @@ struct Slab {
 
   int64_t c;
   int log2_k, log2_quads, items;  // items: quads of the slab in all pixels
-  float eps, size, freedom;       // size: elements of a group; freedom: one less
-  unsigned slabs;                 // of a sample
+  float eps, size, freedom;       // size: elements per group; freedom: size - 1
+  unsigned slabs;                 // per sample
 };
 
-// A thread's place. Its items are e = threadIdx.x, e + blockDim.x, ... below slab.items.
+// A thread's position. Its items are e = threadIdx.x, e + blockDim.x, ... below slab.items.
 struct Place {
   __device__ explicit Place(const Slab& slab)
       : sample(blockIdx.x / slab.slabs), first_channel(int64_t{blockIdx.x % slab.slabs} << (2 + slab.log2_quads)),
         channel(first_channel + 4 * (threadIdx.x & ((1u << slab.log2_quads) - 1))),
         first(sample * (slab.items >> slab.log2_quads) * slab.c) {}
   __device__ int64_t offset(const Slab& slab, int e) const { return first + (e >> slab.log2_quads) * slab.c + channel; }
-  // Of channel + j, in [n, groups].
+  // Index in [n, groups] of the group that contains channel + j.
   __device__ int64_t group(const Slab& slab, int j) const { return sample * (slab.c >> slab.log2_k) + ((channel + j) >> slab.log2_k); }
 
-  int64_t sample, first_channel, channel;  // of the slab; of the thread's quads
+  int64_t sample, first_channel, channel;  // first channel of the slab, and of the thread's quads
   int64_t first;                           // offset of the sample
 };
 
@@ -183,14 +181,14 @@ __device__ void for_items(const Slab& slab, Visit visit) {
   for (int e = static_cast<int>(threadIdx.x); e < slab.items; e += static_cast<int>(blockDim.x)) visit(e);
 }
 
-// The first channel's value of each channel's group.
+// Broadcasts the value of each group's first channel to the group's other channels.
 __device__ Pack<4> of_group(const Slab& slab, const Pack<4>& v) {
   if (slab.log2_k == 0) return v;
   if (slab.log2_k == 1) return {v.of[0], v.of[0], v.of[2], v.of[2]};
   return {v.of[0], v.of[0], v.of[0], v.of[0]};
 }
 
-// Sums of four channels to sums of their groups.
+// Combines four per-channel sums into per-group sums.
 __device__ Pack<4> joined(const Slab& slab, const Sums<4>& s) {
   const float low = s.of[0] + s.of[1], high = s.of[2] + s.of[3];
   if (slab.log2_k == 0) return {s.of[0], s.of[1], s.of[2], s.of[3]};
@@ -200,7 +198,7 @@ __device__ Pack<4> joined(const Slab& slab, const Sums<4>& s) {
 
 __device__ Sums<4> summands(const Pack<4>& v) { return {v.of[0], v.of[1], v.of[2], v.of[3]}; }
 
-// y, mean and rstd of a slab. get(e) gives x of item e; it is asked three times for each.
+// Computes y, mean and rstd of a slab. get(e) returns x of item e and is called three times per item.
 template <class Get>
 __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at, Get get) {
   __shared__ Sums<4> slots[kMostWarps];
@@ -210,7 +208,7 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   for_items(slab, [&](int e) { sum.merge(summands(device::each([](float x, float p) { return x - p; }, get(e), pivot))); });
   device::reduce_block(sum, slots);
   if (threadIdx.x == 0) shared_mean = device::each([&](float s) { return s / slab.size; }, joined(slab, sum));
-  __syncthreads();  // the means are there, and the slots are read
+  __syncthreads();  // the means are ready and the slots are free
 
   const Pack<4> mean = shared_mean;
   Sums<4> squares{};
@@ -222,13 +220,13 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   if (threadIdx.x == 0) {
     const Pack<4> rstd = device::each([&](float s) { return rstd_of(s, slab.freedom, slab.eps); }, joined(slab, squares));
 #pragma unroll
-    for (int j = 0; j < 4; ++j) {  // channels of one group write the same twice
+    for (int j = 0; j < 4; ++j) {  // channels of one group write the same value
       a.mean[at.group(slab, j)] = pivot.of[j] + mean.of[j];
       a.rstd[at.group(slab, j)] = rstd.of[j];
     }
     shared_rstd = rstd;
   }
-  __syncthreads();  // rstd is there
+  __syncthreads();  // rstd is ready
 
   const Pack<4> scale = device::each([](float gamma, float r) { return gamma * r; }, device::load<4>(a.gamma + at.channel), shared_rstd);
   const Pack<4> beta = device::load<4>(a.beta + at.channel);
@@ -238,8 +236,8 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
   });
 }
 
-// dx of a slab, and the sample's sums for dgamma and dbeta in partial [2, n, c], unless that is null. get_x(e), get_dy(e): of
-// item e; asked twice for each.
+// Computes dx of a slab. Unless `partial` [2, n, c] is null, stores the sample's sums for dgamma and dbeta in it. get_x(e) and get_dy(e)
+// are called twice per item.
 template <class GetX, class GetDy>
 __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x, GetDy get_dy) {
   __shared__ Sums<8> slots[kMostThreads];
@@ -268,10 +266,10 @@ __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& 
       device::store(to + a.n * slab.c, dy);
     }
   }
-  if (threadIdx.x < kWarp) device::reduce_lanes(of_group);  // the columns are in the first warp; zeros in the rest of it
+  if (threadIdx.x < kWarp) device::reduce_lanes(of_group);  // all columns are in warp 0; its other lanes hold zeros
   if (threadIdx.x == 0)
     shared_slope = device::each([&](float r, float s) { return slope_of(r, slab.freedom, s); }, rstd, joined(slab, of_group));
-  __syncthreads();  // the slopes are there
+  __syncthreads();  // the slopes are ready
 
   const Pack<4> slope = shared_slope, factor = device::each([](float g, float r) { return g * r; }, gamma, rstd);
   for_items(slab, [&](int e) {
@@ -280,7 +278,7 @@ __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& 
   });
 }
 
-// A thread's items of an array [n, pixels, c]: v2 reads them there, v3 from its slots of shared memory, which it fills first.
+// A thread's items of an array [n, pixels, c]. v2 reads global memory. v3 first copies the items to shared memory.
 template <int version>
 struct Items {
   __device__ Items(float4* slots_, const float* from_, const Slab& slab_, const Place& at_)
@@ -308,22 +306,22 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_backward_slab_kernel(Ba
   backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at), Items<version>(slots + slab.items, a.dy, slab, at));
 }
 
-// Bytes for `arrays` arrays of a slab, which the kernel is allowed.
+// Returns the shared memory size for `arrays` arrays of a slab, and raises the kernel's limit to allow it.
 template <int version, class Kernel>
 int shared_bytes(Kernel kernel, const Slab& slab, int arrays) {
   if constexpr (version == 3) CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
   return version == 3 ? slab.items * arrays * static_cast<int>(sizeof(float4)) : 0;
 }
 
-// --- what all backward passes end with -----------------------------------------------------------------------------
+// --- last step of every backward version ---------------------------------------------------------------------------
 
-// partial: the samples' sums, [2, n, c], those for dgamma first.
+// `partial` holds the per-sample sums [2, n, c], dgamma first.
 __global__ void __launch_bounds__(kMostThreads) evo_norm_sum_over_samples_kernel(Backward a, const float* partial) {
   const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMostThreads + threadIdx.x;  // channels of dgamma, then those of dbeta
   if (i >= 2 * c) return;
   float* const to = i < c ? a.dgamma + i : a.dbeta + (i - c);
   const float* const from = i < c ? partial + i : partial + a.n * c + (i - c);
-  __builtin_assume(a.n > 0);  // the loop need not ask before the first turn
+  __builtin_assume(a.n > 0);  // removes the loop's entry check
   float sum = 0;
 #pragma unroll 1
   for (int64_t sample = 0; sample < a.n; ++sample) sum += from[sample * c];

@@ -1,29 +1,28 @@
-// Group norm, what stands beside it in a network, and their gradients.
+// Group norm with optional residual and ReLU, and its gradients.
 //
-// v1 two_pass                a block per group in the order of the reference: the mean, then the squares of the deviations from it; sums
-//                            over the block by halving in shared memory. Loses everywhere: most traffic, most barriers
-// v2 welford_shuffles        Welford's update gives mean and squares in one pass; moments of threads are merged by Chan's formula, within a
-//                            warp by shuffles. A division an element, about 40 cycles that only other warps hide. For c / groups that
-//                            4 does not divide
-// v3 vectorised_persistent   a thread moves four channels with one access and updates four means with one division; the grid is what a
-//                            GPU holds at once, and its blocks stride over samples and groups. For groups that do not fit into shared
-//                            memory; few large groups leave SMs idle
-// v4 group_in_shared_memory  the whole group is copied into shared memory by cp.async, all of it in flight at once and without a register;
-//                            then two passes over it, as v1's, cost no traffic. A thread reads back only what it copied itself, so that the
-//                            data needs no barrier
-// v5 fused_add_relu          v4 that adds the residual and applies the ReLU as y leaves the block, and masks dy as it comes in, where the
-//                            others need passes over whole arrays. v4's bits. Beats every other version where a group fits
+// v1 two_pass                One block per group computes the mean, then the squared deviations, like the reference. Uses tree reductions
+//                            in shared memory. Always loses, with the most traffic and barriers.
+// v2 welford_shuffles        Computes the moments in one pass (Welford's update, merged with shuffles by Chan's formula). Needs one
+//                            division per element, about 40 cycles that only other warps can hide. Used if c / groups is not a multiple of
+//                            4.
+// v3 vectorised_persistent   A thread loads four channels per access and updates four means with one division. A grid that just fills the
+//                            GPU strides over samples and groups. Used for groups too large for shared memory. With only a few large
+//                            groups, SMs stay idle.
+// v4 group_in_shared_memory  Copies the whole group to shared memory with concurrent cp.async, so v1's two passes add no traffic. A thread
+//                            reads only data that it copied itself, so no barrier is needed.
+// v5 fused_add_relu          v4 with the residual, the ReLU and the masking of dy fused in, which other versions do in separate passes.
+//                            Bit-identical to v4. Beats all other versions if a group fits.
 //
-// Mapping    a block per sample and group (v3: several); threads in columns of channels by rows of pixels. A group's k = c / groups
-//            channels of a pixel lie side by side, those of the next pixel c floats on: a warp's access covers several such runs, from
-//            k = 8 on whole sectors of 32 bytes
-// Traffic    bytes an element, forward and backward: v1 16 and 20, v2 and v3 12 and 20, v4 and v5 the minimum, 8 and 12. A residual, a
-//            ReLU and their gradients cost v5 4 more each, the minimum, and the others passes of 8 to 12
-// Numerics   float, relative to the group's first element; the mean of the batch is kept as two floats. A thread's share in sequence, then
-//            trees: an error of some sqrt(size / 256) roundings. A NaN passes the ReLU; its gradient is 0 where y is not above 0, so
-//            also where y is NaN. The parameters' gradients are added sample by sample. Deterministic
-// Limits     65535 samples (v3: 2^31 groups in all); from v3 on k a multiple of 4 and all arrays 16-byte aligned; a group of at most
-//            90 KiB in v4 and v5 (backward: x and g together). y may be x, in v5 the residual, too
+// Mapping    One block per sample and group (v3: several groups). Thread columns cover channels and thread rows cover pixels. A group has
+//            runs of k = c / groups contiguous floats at a stride of c. A warp's access covers several runs, which are whole 32-byte
+//            sectors for k >= 8.
+// Traffic    Bytes per element, forward/backward: v1 16/20, v2 and v3 12/20, v4 and v5 8/12 (the minimum). The residual, the ReLU and their
+//            gradients each add 4 in v5 (the minimum), and a pass of 8 to 12 in the others.
+// Numerics   Float, relative to the group's first element. The mean is kept as two floats. Threads sum sequentially, then in trees, for an
+//            error of about sqrt(size / 256) roundings. The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
+//            Parameter gradients are added in sample order. Deterministic.
+// Limits     65535 samples (v3: 2^31 groups in total). v3 to v5 need k divisible by 4 and 16-byte aligned arrays. v4 and v5 need groups of
+//            at most 90 KiB (backward: x and g together). y may alias x, and in v5 also the residual.
 #include <limits>
 
 #include "kernels/device/passes.cuh"
@@ -32,7 +31,7 @@
 namespace skewbench::group_norm {
 namespace {
 
-// --- beside the norm, and the last step of the parameters' gradients ---------------------------------------------------
+// --- unfused passes, and the last step of the parameter gradients ------------------------------------------------------
 
 __global__ void __launch_bounds__(kMostThreads) group_norm_sum_over_samples_kernel(Backward a, const float* partial) {
   const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMostThreads + threadIdx.x;  // channels of dbeta, then those of dgamma
@@ -63,7 +62,7 @@ void sum_over_samples(const Backward& a, const float* partial, device::Stream st
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
 
-// The rows of threads over a group's elements. Not Place: columns need not be a power of two here.
+// Maps threads to a group's elements. Unlike Place, it allows any number of columns.
 struct Rows {
   int64_t k, channel, base;
   int columns, rows, column, row;  // row may be `rows`: such a thread has no elements
@@ -73,7 +72,7 @@ struct Rows {
         row(threadIdx.x / columns) {}
 };
 
-// visit(j) for the channels of this thread's column
+// Calls visit(j) for the channels of this thread's column.
 template <class Visit>
 __device__ void for_channels(const Rows& at, Visit visit) {
   int64_t j = at.column;
@@ -82,36 +81,36 @@ __device__ void for_channels(const Rows& at, Visit visit) {
   while ((j += at.columns) < at.k);
 }
 
-// visit(offset) for the elements of this thread's row that have channel j of the group
+// Calls visit(offset) for channel j of the pixels in this thread's row.
 template <class Visit>
 __device__ void for_pixels(const Shape& shape, const Rows& at, int64_t j, Visit visit) {
-#pragma unroll 1  // a loop that nvcc unrolls costs registers that sm_90 then lacks
+#pragma unroll 1  // unrolling would need too many registers on sm_90
   for (int64_t p = at.row; p < shape.pixels; p += at.rows) visit(at.base + p * shape.c + j);
 }
 
-// visit(offset) for all elements of this thread
+// Calls visit(offset) for all elements of this thread.
 template <class Visit>
 __device__ void for_elements(const Shape& shape, const Rows& at, Visit visit) {
   if (at.row < at.rows) for_channels(at, [&](int64_t j) { for_pixels(shape, at, j, visit); });
 }
 
-// The sum over the block, in thread 0. `tree` has kMostThreads elements and is not used again.
+// Sums over the block into thread 0. `tree` has kMostThreads elements and must not be reused.
 template <class T>
 __device__ T sum_over_block(const T& value, T* tree) {
   tree[threadIdx.x] = value;
 #pragma unroll
   for (int half = kMostThreads / 2; half > 0; half /= 2) {
-    __syncthreads();  // what lies below 2 * half is complete
+    __syncthreads();  // entries below 2 * half are complete
     if (threadIdx.x < half) tree[threadIdx.x].merge(tree[threadIdx.x + half]);
   }
   return tree[threadIdx.x];
 }
 
-// value() of thread 0, in every thread. `shared` is not used again.
+// Broadcasts value() from thread 0. `shared` must not be reused.
 template <class T, class Value>
 __device__ T from_thread_0(T* shared, Value value) {
   if (threadIdx.x == 0) *shared = value();
-  __syncthreads();  // it is written
+  __syncthreads();  // the value is ready
   return *shared;
 }
 
@@ -148,8 +147,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_forward_v1_kernel(For
   });
 }
 
-// Sums of g and of g * (x - mean) over the pixels of each channel of the group. The sums of channel j are complete in the
-// thread of row 0 whose channel it is; visit(j, sums) is called there.
+// Sums g and g * (x - mean) over the pixels, per channel. The thread in row 0 that owns channel j calls visit(j, sums).
 template <class Visit>
 __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Rows& at, const float* g, float mean, Sums<2>* tree,
                                  Visit visit) {
@@ -159,7 +157,7 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
     const int64_t j = first + at.column;
     Sums<2> own{};
     if (j < at.k) for_pixels(shape, at, j, [&](int64_t i) { own.merge({g[i], g[i] * (a.x[i] - mean)}); });
-    // Several turns of this loop only with one row, where no thread reads what another wrote: no barrier between turns.
+    // No barrier between iterations: the loop repeats only if there is a single row, and then threads share no data.
     tree[threadIdx.x] = own;
 #pragma unroll
     for (int half = kMostThreads / 2; half > 0; half /= 2) {
@@ -170,7 +168,7 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
   } while ((first += at.columns) < at.k);
 }
 
-// g: the gradient behind the ReLU; it may lie in dx. partial: [2, n, c], or null.
+// g is dy masked by the ReLU and may alias dx. `partial` is [2, n, c] or null.
 __global__ void __launch_bounds__(kMostThreads) group_norm_backward_v1_kernel(Backward a, Shape shape, const float* g, float* partial) {
   __shared__ Sums<2> channels[kMostThreads], groups[kMostThreads];
   __shared__ GradientMeans shared_means;
@@ -178,7 +176,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_backward_v1_kernel(Ba
   const int64_t group = blockIdx.y * a.problem.groups + blockIdx.x, sample = blockIdx.y * shape.c;
   const float mean = a.mean[group], rstd = a.rstd[group];
 
-  Sums<2> own{};  // of this thread's channels
+  Sums<2> own{};  // over this thread's channels
   for_channel_sums(a, shape, at, g, mean, channels, [&](int64_t j, Sums<2> sums) {
     const int64_t channel = at.channel + j;
     sums.of[1] *= rstd;
@@ -202,7 +200,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_backward_v1_kernel(Ba
 
 // --- v2 to v5 ------------------------------------------------------------------------------------------------------
 
-// Keeps the statistics for the backward pass.
+// Saves the statistics for the backward pass.
 template <int N>
 __device__ void keep(const Forward& a, const Place<N>& at, const Statistics& statistics) {
   a.mean[at.group] = statistics.centre;
@@ -215,7 +213,7 @@ struct MomentsScratch {
   Statistics result;
 };
 
-// From each thread's moments of x - pivot, in every thread.
+// Reduces per-thread moments of x - pivot. All threads get the statistics.
 template <int N>
 __device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape, const Place<N>& at, float pivot, Moments moments,
                                             MomentsScratch& scratch) {
@@ -224,11 +222,11 @@ __device__ Statistics statistics_of_moments(const Forward& a, const Shape& shape
     scratch.result = statistics_from(pivot, moments.mean, moments.squares / moments.count, shape.eps);
     keep(a, at, scratch.result);
   }
-  __syncthreads();  // the statistics are there; they are read before the next group's first barrier, written behind it
+  __syncthreads();  // the statistics are ready; the next group overwrites them only after its first barrier
   return scratch.result;
 }
 
-// y of the group; x(p, q) gives the pack q of pixel p.
+// Stores y of the group. x(p, q) returns pack q of pixel p.
 template <int N, bool is_fused = false, class X>
 __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at, const Statistics& statistics, X x) {
   for (int64_t q = at.column; q < shape.packs; q += shape.columns) {
@@ -243,7 +241,7 @@ __device__ void store_y(const Forward& a, const Shape& shape, const Place<N>& at
   }
 }
 
-// dx of the group; element(p, q) gives x and the gradient behind the ReLU.
+// Stores dx of the group. element(p, q) returns x and the masked gradient.
 template <int N, class Load>
 __device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd, const GradientMeans& means,
                          Load element) {
@@ -256,7 +254,7 @@ __device__ void store_dx(const Backward& a, const Shape& shape, const Place<N>& 
   }
 }
 
-// The whole backward pass of a group that lies in global memory.
+// Backward pass for a group in global memory.
 template <int N>
 __device__ void backward_in_memory(const Backward& a, const Shape& shape, const Place<N>& at, const float* g, float* partial,
                                    GradientScratch<N>& scratch) {
@@ -284,7 +282,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_backward_v2_kernel(Ba
   backward_in_memory(a, shape, Place<1>(shape, a.problem.groups, blockIdx.y, blockIdx.x), g, partial, scratch);
 }
 
-// item: number of a group, in [0, n * groups)
+// `item` is a group index in [0, n * groups).
 __device__ Place<4> place(const Shape& shape, const Problem& problem, unsigned item) {
   const auto groups = static_cast<unsigned>(problem.groups);
   const unsigned sample = item / groups;
@@ -321,10 +319,10 @@ struct StatisticsScratch {
   Statistics result;
 };
 
-// Mean and rstd of the group in every thread. Two passes about `pivot`.
+// Computes the group's mean and rstd in two passes relative to `pivot`. All threads get the result.
 __device__ Statistics statistics_of_slots(const Forward& a, const float4* group, float pivot, const Shape& shape, const Place<4>& at,
                                           StatisticsScratch& scratch) {
-  const auto sum_of = [&](auto term) {  // complete in thread 0
+  const auto sum_of = [&](auto term) {  // result in thread 0
     Sums<1> sum{};
     for (int64_t q = at.column; q < shape.packs; q += shape.columns)
       for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
@@ -337,14 +335,14 @@ __device__ Statistics statistics_of_slots(const Forward& a, const float4* group,
   };
   const float sum = sum_of([](float x) { return x; });
   if (threadIdx.x == 0) scratch.mean = sum / shape.size;
-  __syncthreads();  // the mean is there, and the slots are read
+  __syncthreads();  // the mean is ready and the slots are free
   const float mean = scratch.mean;
   const float squares = sum_of([mean](float x) { return (x - mean) * (x - mean); });
   if (threadIdx.x == 0) {
     scratch.result = statistics_from(pivot, mean, squares / shape.size, shape.eps);
     keep(a, at, scratch.result);
   }
-  __syncthreads();  // the statistics are there
+  __syncthreads();  // the statistics are ready
   return scratch.result;
 }
 
@@ -363,7 +361,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_forward_kept_kernel(F
 // v5: g is dy.
 template <int version>
 __global__ void __launch_bounds__(kMostThreads) group_norm_backward_kept_kernel(Backward a, Shape shape, const float* g, float* partial) {
-  extern __shared__ float4 group[];  // x, then g, in v5 masked in its place
+  extern __shared__ float4 group[];  // x, then g, which v5 masks in place
   __shared__ GradientScratch<4> scratch;
   float4* const group_g = group + shape.pixels * shape.packs;
   const Place<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
@@ -392,9 +390,9 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_backward_kept_kernel(
 
 // --- launches ------------------------------------------------------------------------------------------------------
 
-constexpr int64_t kBlocks = 8 * 108;  // of v3: eight on each SM of an A100; on more SMs somewhat fewer each
+constexpr int64_t kBlocks = 8 * 108;  // v3: eight per SM on an A100, slightly fewer on larger GPUs
 
-// With shared memory for `arrays` arrays of a group from v4 on.
+// Launches `kernel`. v4 and v5 get shared memory for `arrays` arrays of a group.
 template <int version, class... Parameters>
 void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, int arrays, const Shape& shape, device::Stream stream,
              const Parameters&... parameters) {

@@ -1,4 +1,4 @@
-// What a thread of the group norm kernels does: where it lies in a group, and what follows from a group's sums.
+// Device helpers for group norm: thread mapping within a group, and coefficients derived from a group's sums.
 #pragma once
 
 #include <cuda_pipeline_primitives.h>
@@ -15,9 +15,9 @@ using device::Moments;
 using device::Pack;
 using device::Sums;
 
-inline constexpr int kMostThreads = kMostWarps * kWarp;  // of a block: eight such blocks fill an SM, and one may wait at a barrier
+inline constexpr int kMostThreads = kMostWarps * kWarp;  // per block; eight blocks fill an SM and hide each other's barriers
 
-/// With null for what the problem's flags say is not there: kernels look at the pointers.
+/// Nulls the pointers that the problem's flags disable, since kernels test only the pointers.
 inline Forward without_unused(Forward a) {
   if (!a.problem.affine) a.gamma = a.beta = nullptr;
   if (!a.problem.add) a.residual = nullptr;
@@ -30,11 +30,10 @@ inline Backward without_unused(Backward a) {
   return a;
 }
 
-/// Sizes, and how threads lie over the k = c / groups channels of a group's pixels. The channels are taken in packs of N, and
-/// `columns` threads lie side by side over the packs: a power of two up to 32, so that shuffles can reduce over the pixels, which
-/// the other threads lie over. NHWC has a group's k channels of a pixel side by side, and those of the next pixel c floats
-/// on: a warp's access covers 32 / columns such runs. From k = 8 on they are whole sectors of 32 bytes, so nothing is moved that is
-/// not used; below that, the blocks of the neighbouring groups find the rest of the sector in the second-level cache.
+/// Dimensions and thread mapping of a group with k = c / groups channels, taken in packs of N. `columns` threads cover the packs and thread
+/// rows cover the pixels. `columns` is a power of two up to 32, so shuffles can reduce over pixels. In NHWC a group has runs of k floats at
+/// a stride of c, and a warp's access covers 32 / columns runs. For k >= 8 these are whole 32-byte sectors. For smaller k, the blocks of
+/// adjacent groups find the rest of a sector in L2.
 struct Shape {
   int64_t pixels, c, packs;  // packs of a group in one pixel
   int columns, log2_columns;
@@ -48,20 +47,20 @@ inline Shape shape_of(const Problem& problem, int n) {
   return shape;
 }
 
-/// Threads of a block for a group of this shape: whole warps, no more than have something to do.
+/// Block size for this shape: whole warps, but no more than have work.
 inline int threads_for(const Shape& shape) {
   if (shape.pixels >= kMostThreads / shape.columns) return kMostThreads;
   return static_cast<int>(ceil_div(shape.pixels * shape.columns, kWarp)) * kWarp;
 }
 
-/// A thread's place in a group. Its packs are those at
-///   for (int64_t q = at.column; q < shape.packs; q += shape.columns)      one turn while k <= 32 N
+/// A thread's position in a group. It handles these packs:
+///   for (int64_t q = at.column; q < shape.packs; q += shape.columns)      one iteration if k <= 32 N
 ///     for (int64_t p = at.row; p < shape.pixels; p += at.rows)
 ///       at.offset(shape, p, q)
 /// A thread with column >= packs or row >= pixels has none; it only takes part in reductions.
 template <int N>
 struct Place {
-  int64_t group, channel, base;  // number in [0, n * groups), first channel in [0, c), offset of the first element
+  int64_t group, channel, base;  // index in [0, n * groups), first channel in [0, c), offset of the first element
   int64_t channel_of_sample;     // offset of the first channel in [n, c]
   int column, row, rows;         // column in [0, shape.columns), row in [0, rows)
   __device__ Place(const Shape& shape, int64_t groups, int64_t sample, int64_t g)
@@ -79,19 +78,19 @@ __device__ inline Pack<N> pack_of(float value) {
   return result;
 }
 
-/// Statistics of a group. The mean is kept as centre + low, because a float alone holds a mean of 1e4 to 5e-4 only.
+/// Statistics of a group. The mean is centre + low, because one float represents a mean of 1e4 only to within 5e-4.
 struct Statistics {
   float centre, low, rstd;
 };
 
-/// From moments of x - pivot. All versions take the group's first element for the pivot: it is some standard deviations from
-/// the mean (Samuelson: at most the root of the group's size), so that differences from it keep their precision whatever the mean.
+/// Computes the statistics from moments of x - pivot. All versions use the group's first element as the pivot. It is within sqrt(size)
+/// standard deviations of the mean (Samuelson's inequality), so the differences stay precise for any mean.
 __device__ inline Statistics statistics_from(float pivot, float mean, float variance, float eps) {
   const float centre = pivot + mean;
   return {centre, mean - (centre - pivot), 1.0f / sqrtf(variance + eps)};
 }
 
-/// y = (x - centre) * scale + shift for N channels from `channel` on; gamma is null where there are no parameters.
+/// y = (x - centre) * scale + shift for the N channels that start at `channel`. gamma is null without affine parameters.
 template <int N>
 struct ScaleShift {
   float centre;
@@ -113,7 +112,7 @@ struct ScaleShift {
   }
 };
 
-/// Sums over a group's elements of gamma * g and of gamma * g * (x - mean) * rstd, each divided by their number.
+/// Group means of gamma * g and of gamma * g * (x - mean) * rstd.
 struct GradientMeans {
   float g, gx;
 };
@@ -150,8 +149,8 @@ struct GradientScratch {
   GradientMeans means;
 };
 
-/// What the complete sums over the pixels of a pack's g and g * (x - mean) add to those of the group. With partial [2, n, c],
-/// stores them for sum_over_samples(). q: number of the pack in the group.
+/// Takes pack q's sums of g and g * (x - mean) over all pixels and returns their contribution to the group's sums. Also stores them in
+/// partial [2, n, c], if given, for sum_over_samples().
 template <int N>
 __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at, int64_t q, const Sums<2 * N>& sums, float rstd,
                                           float* partial) {
@@ -172,8 +171,8 @@ __device__ inline Sums<2> finish_channels(const Backward& a, const Place<N>& at,
   return group;
 }
 
-/// The means of a group's gradients in every thread. load(p, q) gives the Element of pixel p and pack q; it is asked once for
-/// each. Columns of threads sum over the pixels, `columns` packs at a time, then the columns are summed.
+/// Computes a group's gradient means for all threads. load(p, q) returns the Element of pixel p and pack q and is called once for each.
+/// Thread columns sum over the pixels, `columns` packs at a time, and are then added up.
 template <int N, class Load>
 __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& shape, const Place<N>& at, float mean, float rstd,
                                                float* partial, GradientScratch<N>& scratch, Load load) {
@@ -195,15 +194,15 @@ __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& s
       }
     device::reduce_block_classes(sums, shape.columns, scratch.slots);
     if (threadIdx.x < shape.columns && q < shape.packs) group.merge(finish_channels(a, at, q, sums, rstd, partial));
-    __syncthreads();  // the slots are read, before the next packs' sums are written there
+    __syncthreads();  // frees the slots for the next packs
   } while ((first += shape.columns) < shape.packs);
-  if (threadIdx.x < kWarp) device::reduce_lanes(group);  // the columns are in the first warp; zeros in the rest of it
+  if (threadIdx.x < kWarp) device::reduce_lanes(group);  // all columns are in warp 0; its other lanes hold zeros
   if (threadIdx.x == 0) scratch.means = {group.of[0] / shape.size, group.of[1] / shape.size};
-  __syncthreads();  // the means are there
+  __syncthreads();  // the means are ready
   return scratch.means;
 }
 
-/// Moments of four streams of numbers that advance together.
+/// Moments of four sequences with a common count.
 struct FourMoments {
   float count;
   Pack<4> mean, squares;
@@ -217,7 +216,7 @@ struct FourMoments {
       squares.of[i] = fmaf(delta, value - mean.of[i], squares.of[i]);
     }
   }
-  // As moments of numbers that count four times each: the count is that of packs, the squares are averaged likewise.
+  // Merges the four sequences. The count stays in packs, so the squares are divided by four as well.
   __device__ Moments all() const {
     const float centre = 0.25f * ((mean.of[0] + mean.of[1]) + (mean.of[2] + mean.of[3]));
     float sum = 0;
@@ -227,8 +226,8 @@ struct FourMoments {
   }
 };
 
-/// A group's [pixels, packs] in shared memory, four channels a slot. Every thread copies and reads the elements of its own Place. Slots
-/// are dense, so that neighbouring threads have neighbouring ones.
+/// Index into a group's [pixels, packs] in shared memory, four channels per slot. Each thread copies and reads the elements of its own
+/// Place. Slots are dense, so adjacent threads use adjacent slots.
 __device__ inline int slot_of(const Shape& shape, int64_t p, int64_t q) { return static_cast<int>(p * shape.packs + q); }
 __device__ inline Pack<4> in_slot(const float4* group, int slot) { return device::load<4>(&group[slot].x); }
 
@@ -239,7 +238,7 @@ __device__ inline void copy_group(float4* group, const float* from, const Shape&
       __pipeline_memcpy_async(&group[slot_of(shape, p, q)], from + at.offset(shape, p, q), sizeof(float4));
 }
 
-/// Returns when all copies of this thread are done.
+/// Waits for this thread's copies.
 __device__ inline void wait_for_copies() {
   __pipeline_commit();
   __pipeline_wait_prior(0);

@@ -1,12 +1,11 @@
-// The fully connected layer, one output a thread.
+// Fully connected layer with one output per thread.
 //
-// Idea       the definition: a thread walks along the sum of its output
-// Mapping    256 threads a block, a grid that strides; consecutive lanes have consecutive outputs of a row
-// Traffic    every operand is asked for once a product: 2 n c k floats instead of n c + c k + n k; what the caches hold of a row
-//            saves the memory most of it
-// Numerics   one float accumulator an output, a fused multiply-add a product, in ascending order; the bias is added last
-// Limits     every problem and alignment. Beats v2 and v3 where there are far fewer outputs than a tile of 64 x 64 has; loses
-//            elsewhere, since it uses neither shared memory nor 16-byte accesses
+// Idea       Each thread evaluates the defining sum of its output.
+// Mapping    Grid-stride loop with 256 threads per block. Consecutive lanes handle consecutive outputs of a row.
+// Traffic    Both operands are loaded for every product: 2 n c k floats instead of n c + c k + n k. Caches absorb most of this.
+// Numerics   One float accumulator per output and one fused multiply-add per product, in ascending order. The bias is added last.
+// Limits     Any problem and alignment. Beats v2 and v3 only with far fewer outputs than a 64 x 64 tile, because it uses neither shared
+//            memory nor 16-byte accesses.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/launch.h"
 #include "kernels/linear/linear_versions.h"
@@ -16,10 +15,10 @@ namespace {
 
 constexpr int kBlock = 256;
 
-// visit(row, column, i) for the elements i of this thread in a matrix [rows, columns]. No extent is 0.
+// Calls visit(row, column, i) for this thread's elements i of a non-empty matrix [rows, columns].
 template <class Visit>
 __device__ void outputs_of_thread(int64_t count, int64_t columns, Visit visit) {
-#pragma unroll 1  // here and below: the definition, once
+#pragma unroll 1  // this baseline version unrolls no loops
   for (int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x; i < count; i += int64_t{gridDim.x} * kBlock) {
     const int64_t row = i / columns;
     visit(row, i - row * columns, i);
@@ -36,7 +35,7 @@ __global__ void linear_forward_v1_kernel(Forward a) {
       sum = fmaf(a.x[row * c + j], a.weights[column * c + j], sum);
     } while (++j < c);
     if (a.bias) sum += a.bias[column];
-    a.y[i] = a.relu && sum <= 0 ? 0.0f : sum;  // a NaN stays
+    a.y[i] = a.relu && sum <= 0 ? 0.0f : sum;  // NaN propagates
   });
 }
 

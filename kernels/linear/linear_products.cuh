@@ -1,4 +1,4 @@
-// The kernels' parameters of the three products, and the views of a block. See linear_versions.h.
+// Kernel parameters and per-block operand views for the three products of a linear layer.
 #pragma once
 
 #include "kernels/device/cuda_check.h"

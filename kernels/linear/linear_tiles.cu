@@ -1,19 +1,19 @@
-// The fully connected layer as a matrix product over tiles in shared memory, v2 to v5. The versions differ by the loop over the depth
-// (kernels/products/loops.cuh); conv2d_tiles.cu says what each idea is, costs and keeps.
+// Fully connected layer as a matrix product over tiles in shared memory, v2 to v5. The versions differ in the main loop
+// (kernels/products/loops.cuh). See conv2d_tiles.cu for the cost and accuracy of each technique.
 //
-// v2 register_tiles  a block of 128 threads loads 64 x 16 pieces of both operands into shared memory, 16 bytes at a time, and a thread
-//                    keeps 8 x 4 of the 64 x 64 outputs in registers. Beats v1 by reuse; loses to v3, since nothing is multiplied while a
-//                    step is loaded
-// v3 async_copies    the next step arrives while this one is multiplied. v2's bits. Preferred, by design and not by measurement
-// v4 3xtf32          v3 on tensor cores with float32's accuracy. Not preferred until a GPU has shown where it wins
-// v5 tf32            v3 on tensor cores with operands of 11 bits. Never preferred: three decimal digits instead of seven
+// v2 register_tiles  A block of 128 threads loads 64 x 16 tiles of both operands into shared memory with 16-byte accesses. A thread keeps 8
+//                    x 4 of the 64 x 64 outputs in registers. Beats v1 through reuse. Loses to v3 because loads and arithmetic do not
+//                    overlap.
+// v3 async_copies    Loads the next step during the current one. Bit-identical to v2. The default by design, but not measured.
+// v4 3xtf32          v3 on tensor cores with float32 accuracy. Not the default until GPU timings show where it wins.
+// v5 tf32            v3 on tensor cores with 11-bit operands. Never the default, as it gives three decimal digits instead of seven.
 //
-// Traffic    the left operand is read once per 64 columns, the right one once per 64 rows: (n c ceil(k/64) + k c ceil(n/64)) x 4 bytes
-//            forward; the compulsory minimum where n and k are at most 64. A split writes and reads its parts once more
-// Numerics   of v2 and v3: one float accumulator an output and split, a fused multiply-add a product, in ascending order; then the splits
-//            in order. Unsplit: v1's bits, but that a sum of -0 becomes 0 where zeros fill the last step
-// Limits     every problem below 2^31 blocks. 16-byte loads where the contiguous extent is a multiple of 4 and the array aligned;
-//            otherwise 4-byte loads
+// Traffic    The left operand is read once per 64 columns and the right once per 64 rows: (n c ceil(k/64) + k c ceil(n/64)) x 4 bytes
+//            forward. This is minimal for n, k <= 64. A split product also writes and reads its partial sums.
+// Numerics   v2 and v3 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in
+//            order. Without splits they are bit-identical to v1, except that zero padding in the last step turns -0 into 0.
+// Limits     Any problem below 2^31 blocks. Uses 16-byte loads if an array is aligned and its contiguous extent is a multiple of 4, and
+//            4-byte loads otherwise.
 #include "kernels/linear/linear_products.cuh"
 #include "kernels/products/loops.cuh"
 #include "kernels/products/tensor_cores.cuh"
@@ -35,7 +35,7 @@ struct Loop<4> : gemm::AsyncCopies<gemm::ThreeTf32Tile> {};
 template <>
 struct Loop<5> : gemm::AsyncCopies<gemm::Tf32Tile> {};
 
-/// Forward, input gradient and weight gradient differ by the order in which their operands lie, and by what is done with a sum.
+/// The forward pass and the two gradients differ only in operand layout and epilogue.
 template <int version, class A, class B, class Finish>
 __global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks) linear_tiles_kernel(Product<Finish> product) {
   on_block<A, B>(product, Loop<version>::kSize, Loop<version>());

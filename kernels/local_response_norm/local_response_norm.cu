@@ -1,18 +1,16 @@
-// Local response normalisation, both forms. Both directions gather: a thread walks over the window of its elements, rows and columns or
-// channels; backward it sums dy * y / scale, so nothing is scattered.
+// Local response normalisation, within and across channels. Both directions gather over each element's window. The backward pass sums dy *
+// y / scale, so it needs no scatter.
 //
-// v1 output_per_thread  an element a thread, any odd size
-// v2 four_channels      16-byte accesses. Within a channel the four windows lie beside each other and are walked together; across
-//                       channels they overlap: a thread loads its own four channels and the four on either side, once, and forms the
-//                       four sums from them. c a multiple of 4, arrays at multiples of 16 bytes; across channels sizes 3 and 5
-//                       (reach 1 and 2), since the quads beside must hold the window
+// v1 output_per_thread  One element per thread. Any odd window size.
+// v2 four_channels      16-byte accesses. Within channels, a thread traverses four windows together. Across channels, it loads its own quad
+//                       and both adjacent quads once and forms four overlapping sums. Needs c divisible by 4 and 16-byte aligned arrays.
+//                       Across channels it supports sizes 3 and 5 (reach 1 and 2), as the window must fit into the adjacent quads.
 //
-// Mapping    blockIdx.x is a row of all images, 128 threads of a few blocks in y have its (column, channel) in memory order
-// Traffic    compulsory bytes, but each element is asked for once by every window that holds it, across channels in v2 three times; the
-//            first-level cache answers all but the first. The backward pass divides once for every element of every window, across
-//            channels in v2 4 + 2 reach times for four elements
-// Numerics   float sums in memory order; the power by logarithm and exponential
-// Limits     rows of 128 * 65535 floats
+// Mapping    blockIdx.x selects an image row. Blocks of 128 threads along y cover its (column, channel) in memory order.
+// Traffic    Compulsory. Each element is loaded once per window that contains it (v2 across channels: three times), but L1 serves the
+//            repeats. The backward pass divides once per element of every window (v2 across channels: 4 + 2 reach times per four elements).
+// Numerics   Float sums in memory order. The power is computed by logarithm and exponential.
+// Limits     Rows of up to 128 * 65535 floats.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/local_response_norm/local_response_norm.h"
@@ -37,18 +35,18 @@ struct Geometry {
   }
   int h, w, c, reach;
   bool is_within;
-  float alpha;  // of one element of the window
+  float alpha;  // per window element
   float beta;
-  float factor;  // 2 beta alpha: of the backward pass's sum
+  float factor;  // 2 beta alpha, the factor of the backward sum
 };
 
-// Coordinates [begin, end) of the window around `at` that lie inside [0, extent); never none.
+// The window around `at`, clipped to [0, extent). Never empty.
 struct Span {
   int begin, end;
 };
 __device__ Span around(int at, int reach, int extent) {
   const Span span{max(at - reach, 0), min(at + reach + 1, extent)};
-  __builtin_assume(span.begin < span.end);  // loops over it need not ask before the first turn
+  __builtin_assume(span.begin < span.end);  // removes the entry check of loops over the span
   return span;
 }
 
@@ -64,7 +62,7 @@ struct Place {
   int64_t begin;
 };
 
-// The sum of value(offset) over the window. Loops are not unrolled: two or three turns are usual.
+// Sums value(offset) over the window. The loops usually run two or three times, so they are not unrolled.
 template <int N, class Value>
 __device__ Pack<N> window_sum(const Geometry& g, const Place<N>& at, Value value) {
   const int row = static_cast<int>(blockIdx.x) % g.h;
@@ -79,7 +77,7 @@ __device__ Pack<N> window_sum(const Geometry& g, const Place<N>& at, Value value
   return sum;
 }
 
-// The same across channels for four of them: a quad and kReach values on either side of it, in the order of the channels.
+// Window sums across channels for a quad, using kReach values on either side. Adds in channel order.
 template <int kReach, class Value>
 __device__ Pack<4> sums_across(const Place<4>& at, Value value) {
   const int quad = at.item % at.packs;
@@ -97,11 +95,11 @@ __device__ Pack<4> sums_across(const Place<4>& at, Value value) {
   return sum;
 }
 
-// s^-beta by two instructions of the special function unit: for s in [1, 1000] some 4 ulps, most of them the rounding of the
-// exponent, and no more than rounding s itself to float may cost.
+// s^-beta with two special function unit instructions. For s in [1, 1000] the error is about 4 ulps, mostly from rounding the exponent.
+// Rounding s itself to float can cost as much.
 __device__ float to_minus_beta(float s, float beta) { return exp2f(-beta * __log2f(s)); }
 
-// y and scale of N channels; sum(value): one of the sums above.
+// Computes y and scale for N channels. `sum` is one of the window sums above.
 template <int N, class Sum>
 __device__ void forward(const Geometry& g, int64_t at, const float* x, float* y, float* scale, Sum sum) {
   const Pack<N> s = each([&](float v) { return fmaf(g.alpha, v, 1.0f); },

@@ -1,15 +1,15 @@
-// The weighted sum of several vectors: all inputs in one pass, so the sum stays in a register while they are added and out is written
-// once. The inputs' addresses, strides and weights are kernel parameters.
+// Weighted sum of several vectors in one pass. The sum stays in a register and out is written once. Input addresses, strides and weights
+// are passed as kernel parameters.
 //
-// v1 strided        an element a thread; any strides, any alignment. Compulsory bytes at stride 1, 4 or 8 an access; a stride of s reads
-//                   s times the sectors
-// v2 sixteen_bytes  four floats or two doubles of every input a thread, a quarter or half of the instructions; one more thread takes what
-//                   is left over, element by element. Stride 1 and multiples of 16 bytes everywhere. The loop over the inputs is not
-//                   unrolled: 2,048 threads of a multiprocessor with one load each have 32 KiB under way, twice what 3.35 TB/s, 132
-//                   multiprocessors and a latency of 600 ns (assumed) ask for
+// v1 strided        One element per thread (4- or 8-byte accesses), for any strides and alignment. Compulsory traffic at stride 1. Stride s
+//                   reads s times as many sectors.
+// v2 sixteen_bytes  Four floats or two doubles per thread, for a quarter or half of the instructions. One extra thread handles the tail.
+//                   Needs stride 1 and 16-byte alignment. The input loop is not unrolled: 2,048 threads with one load each keep 32 KiB in
+//                   flight per multiprocessor. That is twice the amount needed for 3.35 TB/s with 132 multiprocessors and an assumed
+//                   latency of 600 ns.
 //
-// Traffic    beyond 64 inputs the sum goes to memory and back once for every further 64
-// Numerics   mix.h's order of operations: equal to the reference to the bit
+// Traffic    Each further group of 64 inputs after the first writes and reads the sum once more.
+// Numerics   Follows the order of operations in mix.h. Bit-identical to the reference.
 #include "kernels/device/cuda_check.h"
 #include "kernels/mix/mix.h"
 
@@ -17,14 +17,14 @@ namespace skewbench::mix {
 namespace {
 
 constexpr int kBlock = 256;
-constexpr double kBefore = -0.0;  // the sum before the first input: fma(w, x, -0) is w * x to the bit, a product of -0 included
+constexpr double kBefore = -0.0;  // initial sum: fma(w, x, -0) is exactly w * x, even if that is -0
 
-// What one launch adds up. A kernel indexes it in constant memory, where parameters are: all threads read the same input.
+// The inputs of one launch. Kernel parameters are in constant memory, and all threads index the same input.
 template <class T>
 struct Group {
   Input<T> inputs[kInputsPerLaunch];
   int input_count;  // at least one
-  const T* so_far;  // the sum of the groups before, stride 1; null in the first
+  const T* so_far;  // sum of the earlier groups, stride 1; null for the first group
   T* out;
   int64_t out_stride;
   int64_t count;
@@ -39,7 +39,7 @@ __global__ void mix_v1_kernel(const __grid_constant__ Group<T> g) {
   if (i >= g.count) return;
   const auto x = [&](int k) { return g.inputs[k].data[i * g.inputs[k].stride]; };
   const int input_count = g.input_count;
-  __builtin_assume(input_count > 0);  // the loop need not ask before the first turn
+  __builtin_assume(input_count > 0);  // removes the loop's entry check
   T sum = g.so_far ? g.so_far[i] : T(kBefore);
   for (int k = 0; k < input_count; ++k) sum = fused(g.inputs[k].weight, x(k), sum);
   g.out[i * g.out_stride] = sum;
@@ -75,11 +75,11 @@ struct One {
   T v;
 };
 
-// The elements from i on that an Of holds.
+// Mixes one `Of` (a scalar or a pack), starting at element i.
 template <class Of, class T>
 __device__ void mix_at(const Group<T>& g, int64_t i) {
   const int input_count = g.input_count;
-  __builtin_assume(input_count > 0);  // the loop need not ask before the first turn
+  __builtin_assume(input_count > 0);  // removes the loop's entry check
   Of sum = g.so_far ? Of::load(g.so_far + i) : Of::all(kBefore);
 #pragma unroll 1
   for (int k = 0; k < input_count; ++k) sum.add(g.inputs[k].weight, Of::load(g.inputs[k].data + i));
@@ -100,10 +100,10 @@ __global__ void mix_v2_kernel(const __grid_constant__ Group<T> g) {
   }
 }
 
-// The inputs in groups, a launch each; `workspace` holds the sum between them.
+// Launches once per group of inputs. `workspace` holds the intermediate sum.
 template <class T>
 void run(void (*kernel)(Group<T>), int elements_of_thread, const Mix<T>& a, void* workspace, device::Stream stream) {
-  if (a.count == 0) return;  // a grid of no blocks is an error
+  if (a.count == 0) return;  // an empty grid is an error
   const auto blocks = static_cast<unsigned>(ceil_div(a.count, kBlock * elements_of_thread));
   T* const sum = static_cast<T*>(workspace);
   const int64_t inputs = static_cast<int64_t>(a.inputs.size());

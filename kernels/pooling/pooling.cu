@@ -1,22 +1,19 @@
-// Pooling. Both directions gather: a thread reads all that its outputs, or its dx, are made of. The backward pass visits the windows
-// that contain the pixel, so nothing is zeroed first and nothing is added by atomics.
+// Pooling. Both directions gather. The backward pass visits the windows that contain a pixel, so it needs neither zeroing nor atomics.
 //
-// v1 output_per_thread  a channel a thread; bound by requests, not by bytes, where windows overlap
-// v2 four_channels      four neighbouring channels have the same window, so indices, bounds and an average's share are worked out once
-//                       for four, and a load brings 16 bytes. c a multiple of 4; x, y, dy, dx at multiples of 16 bytes, the workspace at
-//                       one of 4. A forward pass equals v1 to the bit; the gradient of an average multiplies by 1 / count instead
-//                       of dividing
-// v3 pixels_over_warps  the global average, forward. v1 and v2 have one thread walk over all pixels: at 8x8 pixels and 32 images of 64
-//                       channels that is 2,048 threads with 64 dependent additions each. Here a block has an image and 32 of its
-//                       channels; eight warps take every eighth pixel and meet in shared memory
+// v1 output_per_thread  One channel per thread. With overlapping windows it is bound by memory requests rather than bandwidth.
+// v2 four_channels      Four adjacent channels share index, bounds and divisor computations, and one 16-byte load. Needs c divisible by 4,
+//                       16-byte aligned x, y, dy and dx, and a 4-byte aligned workspace. Forward is bit-identical to v1. The gradient of an
+//                       average multiplies by 1 / count instead of dividing.
+// v3 pixels_over_warps  Forward global average. In v1 and v2 one thread sums all pixels, so 32 images of 8x8x64 give only 2,048 threads
+//                       with 64 dependent additions each. Here a block handles 32 channels of one image. Eight warps sum every eighth pixel
+//                       and combine in shared memory.
 //
-// Mapping    of v1 and v2: blockIdx.x is a row of all images (of y forward, of dx backward), 128 threads of a few blocks in y have its
-//            (column, channel) in memory order: lanes are neighbouring channels, as in memory
-// Traffic    compulsory bytes, but x (or dy and the workspace) is asked for once by every window that overlaps it; the first-level cache
-//            answers all but the first
-// Numerics   maxima and winners are the reference's: strictly greater wins, a NaN beats a number. Averages are float sums, one a row
-//            of the window (v3: a warp) and then over these, divided once; gradients are summed in the order of the windows
-// Limits     rows of 128 * 65535 floats, 2^31 - 1 rows
+// Mapping    In v1 and v2, blockIdx.x selects an image row (of y forward, of dx backward). Blocks of 128 threads along y cover its (column,
+//            channel) in memory order, so adjacent lanes handle adjacent channels.
+// Traffic    Compulsory. x (or dy and the workspace) is loaded once per overlapping window, but L1 serves the repeats.
+// Numerics   Maxima and their indices match the reference: strictly greater wins, and NaN beats any number. Averages sum in float per
+//            window row (v3: per warp), add those sums, and divide once. Gradients are summed in window order.
+// Limits     Up to 2^31 - 1 rows of up to 128 * 65535 floats.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/pooling/pooling.h"
@@ -27,9 +24,9 @@ namespace {
 using device::Pack;
 
 constexpr int kBlock = 128;  // a row of a small network's image has a few hundred floats
-// Loops over a window are not unrolled: two or three turns are usual, a remainder of a multiple of four would be all there is.
+// Window loops are not unrolled. They usually run two or three times, so only the remainder loop would execute.
 
-// A Problem in ints, each of whose rows (w * c and q * c floats) fits into one; the global average is a window over all.
+// A Problem in ints. Its row lengths w * c and q * c fit into an int. The global average uses one window over the whole image.
 struct Geometry {
   explicit Geometry(const Problem& problem)
       : h(static_cast<int>(problem.h)), w(static_cast<int>(problem.w)), c(static_cast<int>(problem.c)), p(static_cast<int>(problem.p())),
@@ -47,21 +44,21 @@ struct Span {
   int begin, end;
 };
 
-// The taps of window number `index` that lie inside the image, along one direction; never none.
+// The taps of window `index` that are inside the image, along one axis. Never empty.
 __device__ Span taps_inside(const Geometry& g, int index, int extent) {
   const int start = index * g.stride - g.pad;
   const Span taps{max(0, -start), min(g.window, extent - start)};
-  __builtin_assume(taps.begin < taps.end);  // loops over them need not ask before the first turn
+  __builtin_assume(taps.begin < taps.end);  // removes the entry check of loops over the taps
   return taps;
 }
 
-// The windows, of `count`, that see image coordinate `at`; none where the stride leaves gaps.
+// The windows, out of `count`, that contain coordinate `at`. Empty if the stride skips it.
 __device__ Span windows_over(const Geometry& g, int at, int count) {
   const unsigned first = max(at + g.pad - g.window + g.stride, 0), last = at + g.pad, stride = g.stride;
   return {static_cast<int>(first / stride), min(static_cast<int>(last / stride) + 1, count)};
 }
 
-// A thread's place in images of `rows` rows and `columns` columns: N channels of a pixel. Offsets count in packs of N.
+// A thread's position in images of `rows` x `columns`: N channels of one pixel. Offsets are in packs of N.
 template <int N>
 struct Place {
   __device__ Place(const Geometry& g, int rows, int columns)
@@ -74,7 +71,7 @@ struct Place {
   int64_t offset;
 };
 
-// Which tap of a window won, for N channels.
+// The argmax tap of a window, for N channels.
 template <int N>
 struct alignas(N) Taps {
   unsigned char of[N];
@@ -91,7 +88,7 @@ __global__ void pooling_forward_max_kernel(Geometry g, const float* __restrict__
   const Place<N> at(g, g.p, g.q);
   if (!at.is_inside) return;
   const Span rows = taps_inside(g, at.row, g.h), columns = taps_inside(g, at.column, g.w);
-  const int64_t corner = int64_t{at.image} * g.h + at.row * g.stride - g.pad;  // row of all images
+  const int64_t corner = int64_t{at.image} * g.h + at.row * g.stride - g.pad;  // row index over all images
   Pack<N> best;
   Taps<N> winner;
 #pragma unroll
@@ -122,7 +119,7 @@ __global__ void pooling_forward_average_kernel(Geometry g, const float* __restri
   Pack<N> sum{};
   for (int r = rows.begin; r < rows.end; ++r) {
     const float* const row = x + N * ((corner + r) * (g.w * at.packs) + (at.column * g.stride - g.pad) * at.packs + at.pack);
-    Pack<N> row_sum{};  // of its own, or the average of a whole image loses digits
+    Pack<N> row_sum{};  // summing per row keeps a global average accurate
 #pragma unroll 1
     for (int s = columns.begin; s < columns.end; ++s) add(row_sum, device::load<N>(row + N * (s * at.packs)));
     add(sum, row_sum);
@@ -131,7 +128,7 @@ __global__ void pooling_forward_average_kernel(Geometry g, const float* __restri
   device::store(y + N * at.offset, device::each([count](float of_sum) { return of_sum / count; }, sum));
 }
 
-// dx = the sum of share(p, q, offset of the output) over the windows (p, q) that see the pixel.
+// dx = sum of share(p, q, output offset) over the windows (p, q) that contain the pixel.
 template <int N, class Share>
 __device__ void sum_of_windows(const Geometry& g, const Place<N>& at, float* dx, Share share) {
   const Span rows = windows_over(g, at.row, g.p), columns = windows_over(g, at.column, g.q);
@@ -149,10 +146,10 @@ __global__ void pooling_backward_max_kernel(Geometry g, const float* __restrict_
   const Place<N> at(g, g.h, g.w);
   if (!at.is_inside) return;
   sum_of_windows(g, at, dx, [&](int p, int q, int64_t output) {
-    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad - q * g.stride;  // this pixel's, in that window
+    const int tap = (at.row + g.pad - p * g.stride) * g.window + at.column + g.pad - q * g.stride;  // the pixel's tap in that window
     const Taps<N> winner = reinterpret_cast<const Taps<N>*>(winners)[output];
     if (N == 1 && winner.of[0] != tap) return Pack<N>{};
-    Pack<N> gradient = device::load<N>(dy + N * output);  // of four, whoever wins: one load, not four behind a branch
+    Pack<N> gradient = device::load<N>(dy + N * output);  // one unconditional load instead of four conditional ones
 #pragma unroll
     for (int j = 0; j < N; ++j) gradient.of[j] = winner.of[j] == tap ? gradient.of[j] : 0;
     return gradient;
@@ -171,7 +168,7 @@ __global__ void pooling_backward_average_kernel(Geometry g, const float* __restr
   });
 }
 
-constexpr int kWarps = 8;  // with 32 channels each block: 512 threads an image at the 64 channels of a ResNet-20
+constexpr int kWarps = 8;  // at 32 channels per block, 512 threads per image for ResNet-20's 64 channels
 
 __global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, const float* __restrict__ x, float* __restrict__ y) {
   __shared__ float sums[kWarps][device::kWarp];
@@ -180,11 +177,11 @@ __global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, cons
   if (c < c_extent) {
     const float* const image = x + int64_t{blockIdx.x} * pixels * c_extent + c;
     float sum = 0;
-#pragma unroll 1  // six or eight turns at 7x7 and 8x8 pixels
+#pragma unroll 1  // six or eight iterations for 7x7 and 8x8 pixels
     for (int64_t pixel = warp; pixel < pixels; pixel += kWarps) sum += image[pixel * c_extent];
     sums[warp][lane] = sum;
   }
-  __syncthreads();  // the sums of all warps are there
+  __syncthreads();  // all warp sums are ready
   if (warp > 0 || c >= c_extent) return;
   float total = sums[0][lane];
   for (int other = 1; other < kWarps; ++other) total += sums[other][lane];
@@ -194,7 +191,7 @@ __global__ void pooling_forward_global_kernel(int64_t pixels, int c_extent, cons
 dim3 grid(int64_t rows, int64_t items) { return {static_cast<unsigned>(rows), static_cast<unsigned>(ceil_div(items, kBlock))}; }
 
 template <int version>
-constexpr int kChannels = version == 1 ? 1 : 4;  // of a thread
+constexpr int kChannels = version == 1 ? 1 : 4;  // per thread
 
 }  // namespace
 

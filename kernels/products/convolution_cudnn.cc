@@ -17,7 +17,7 @@ using ActivationDescriptor = Descriptor<cudnnActivationDescriptor_t, cudnnCreate
 
 constexpr float kOne = 1, kZero = 0;
 
-/// What all directions of a shape share.
+/// Descriptors shared by the three directions of a shape.
 struct Operands {
   TensorDescriptor x, y, bias;
   FilterDescriptor filter;
@@ -27,7 +27,7 @@ struct Operands {
       : x(nhwc_descriptor(of.n, of.h, of.w, of.c)),
         y(nhwc_descriptor(of.n, (of.h + 2 * of.pad - of.r) / of.stride + 1, (of.w + 2 * of.pad - of.s) / of.stride + 1, of.k)),
         bias(nhwc_descriptor(1, 1, 1, of.k)) {
-    const auto size = [](int64_t value) { return static_cast<int>(value); };  // the descriptors above have refused larger ones
+    const auto size = [](int64_t value) { return static_cast<int>(value); };  // range-checked by the descriptors above
     CUDNN_CALL(
         cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(of.k), size(of.c), size(of.r), size(of.s)));
     CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride), size(of.stride), 1, 1,
@@ -45,10 +45,9 @@ struct Chosen {
   std::size_t bytes;
 };
 
-/// The first of those that cuDNN lists, best first by its own estimate, that is deterministic, one of `sums` and takes the
-/// operands. cuDNN lists variants on tensor cores, too, with their workspace, whatever the operation's math type allows:
-/// bytes_of(algorithm, bytes) therefore asks again, with the operation. FFT and Winograd are no sums of products: they round
-/// more, and not to integers where all terms are.
+/// Picks the first algorithm in cuDNN's ranking that is deterministic, is listed in `sums` and supports the operands. The ranking includes
+/// tensor core variants and their workspace sizes regardless of the math type, so bytes_of(algorithm, bytes) queries the size again. FFT
+/// and Winograd are excluded because they have larger rounding errors and are inexact on integers.
 template <class Algorithm, class Performance, class BytesOf>
 Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums, const std::vector<Performance>& offered,
                          BytesOf&& bytes_of) {
@@ -62,7 +61,7 @@ Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums
   fail("cuDNN {} has no deterministic float32 algorithm for this {}", cudnnGetVersion(), what);
 }
 
-/// Calls one of cudnnGetConvolution*Algorithm_v7: what it lists.
+/// Returns the algorithms listed by a cudnnGetConvolution*Algorithm_v7 call.
 template <class Performance, class Call>
 std::vector<Performance> listed(Call&& call) {
   std::vector<Performance> offered(kMostAlgorithms);
@@ -123,7 +122,7 @@ struct FilterPlan : Operands {
 
 template <class Plan>
 const Plan& plan(const ConvolutionShape& shape) {
-  thread_local std::map<std::pair<int, ConvolutionShape>, Plan> plans;  // of a device
+  thread_local std::map<std::pair<int, ConvolutionShape>, Plan> plans;  // by device and shape
   int device = 0;
   CUDA_CALL(cudaGetDevice(&device));
   const auto known = plans.find({device, shape});

@@ -1,5 +1,5 @@
-// A convolution by cuDNN, for conv2d and, as 1x1 images, for linear. NHWC float32, products in float32 (no tf32), algorithms
-// that cuDNN calls deterministic. Plans are made at the first call with a shape and kept by the thread. Never run where there is no GPU.
+// cuDNN convolution for conv2d and, with 1x1 images, for linear. Uses NHWC, float32 products (no tf32) and deterministic algorithms. Plans
+// are cached per thread and shape. This code never runs without a GPU.
 #pragma once
 
 #include <compare>
@@ -14,26 +14,26 @@ struct ConvolutionShape {
   auto operator<=>(const ConvolutionShape&) const = default;
 };
 
-/// One direction with its arrays. The functions are weak: they exist only where has_cudnn().
+/// One direction and its arrays. The functions are weak symbols that exist only if has_cudnn().
 struct CudnnConvolution {
   enum class Direction { forward, input_gradient, filter_gradient };
   Direction direction;
   ConvolutionShape shape;
-  const float* left;   ///< x; for the input gradient dy
-  const float* right;  ///< the filter; for its gradient dy
+  const float* left;   ///< x, or dy for the input gradient
+  const float* right;  ///< the filter, or dy for the filter gradient
   float* out;
-  const float* bias = nullptr;  ///< of the forward direction
-  float* dbias = nullptr;       ///< of the filter gradient
-  bool relu = false;            ///< of the forward direction
+  const float* bias = nullptr;  ///< forward only
+  float* dbias = nullptr;       ///< filter gradient only
+  bool relu = false;            ///< forward only
 
-  /// Empty where cuDNN computes it: see why_no_cudnn(); or an array is not aligned to 16 bytes, sizes are beyond an int, there is no
-  /// algorithm.
+  /// Returns why cuDNN cannot run this problem (an array is not 16-byte aligned, a size exceeds int, no suitable algorithm), or "". See
+  /// also why_no_cudnn().
   [[gnu::weak]] std::string why_not() const;
   [[gnu::weak]] int64_t workspace_bytes() const;
   [[gnu::weak]] void launch(void* workspace, Stream stream) const;
 };
 
-/// The vendor's version, number 0, of an operation; null where cuDNN is not built in. `general`: what any version refuses.
+/// Returns an operation's vendor version (number 0), or null without cuDNN. `general` checks the limits common to all versions.
 template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*by_cudnn)(const Arguments&)>
 const Version<Arguments>* cudnn_version() {
   static const Version<Arguments> version{

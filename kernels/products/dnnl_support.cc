@@ -76,7 +76,7 @@ void Plan::set(int slot, const void* address) {
 
 void Plan::execute(const char* what) {
   if (first_ == 1) set(-1, scratch(scratchpad_bytes_));
-  // The C interface: the C++ one builds an unordered_map and a vector per call.
+  // Use the C API, because the C++ API builds an unordered_map and a vector per call.
   checked(what, [&] {
     dnnl::error::wrap_c_api(
         dnnl_primitive_execute(primitive_.get(), stream().get(), static_cast<int>(arguments_.size()), arguments_.data()),

@@ -1,7 +1,7 @@
-// oneDNN for production ops: the engine and stream of a thread, scratch memory, planning, execution, and its errors as
-// ours. Nothing else knows how the interfaces of oneDNN 2 and 3 differ.
+// oneDNN support for host kernels: engine, per-thread stream, scratch memory, planning, execution and error translation. All differences
+// between the oneDNN 2 and 3 APIs are handled here.
 //
-// Included by *_host.cc only, so that no header of an op needs oneDNN.
+// Only *_host.cc files include this, so that operation headers do not need oneDNN.
 #pragma once
 
 #include "kernels/base/error.h"
@@ -25,25 +25,25 @@ decltype(auto) checked(const char* what, Call&& call) {
   }
 }
 
-/// The CPU engine, one for all threads, so that any of them may execute a primitive, and the in-order stream of the calling thread. The
-/// first call on a thread limits OpenMP to that one thread: primitives made later choose their blocking for it.
+/// The CPU engine, shared so that any thread may execute a primitive, and the calling thread's in-order stream. The first call on a thread
+/// limits OpenMP to one thread, so later primitives choose single-threaded blocking.
 const dnnl::engine& engine();
 dnnl::stream& stream();
 
-/// oneDNN 3 plans a primitive from engine, arguments and attributes; oneDNN 2 wants the arguments in an operation descriptor.
+/// oneDNN 3 plans a primitive from engine, arguments and attributes. oneDNN 2 takes the arguments in an operation descriptor.
 inline constexpr bool kVersion3 = DNNL_VERSION_MAJOR >= 3;
 
 /// Attributes of a primitive that a Plan executes, optionally followed by y = max(0, y).
 dnnl::primitive_attr attributes(bool then_relu = false);
 
-/// An argument of describe() that oneDNN 2 does not take: the form of a result where it is the source's.
+/// Marks an argument of describe() that oneDNN 2 does not take, such as a destination descriptor equal to the source's.
 template <class Argument>
 auto since_3(const Argument& argument) {
   if constexpr (kVersion3) return std::tuple(argument);
   else return static_cast<void>(argument), std::tuple<>();
 }
 
-/// The primitive descriptor of a `Primitive`, from what oneDNN 3 wants to know between engine and attributes.
+/// Creates a primitive descriptor. `arguments` are those between engine and attributes in the oneDNN 3 constructor.
 template <class Primitive, class... Arguments>
 auto describe(const dnnl::primitive_attr& attributes, const Arguments&... arguments) {
   using Description = typename Primitive::primitive_desc;
@@ -59,7 +59,7 @@ auto describe(const dnnl::primitive_attr& attributes, const Arguments&... argume
   return std::apply(make, std::tuple_cat(listed(arguments)...));
 }
 
-/// The same for a gradient, which is planned after the descriptor of its `forward` primitive.
+/// Like describe(), for a backward primitive. `forward` is the descriptor of the matching forward primitive.
 template <class Primitive, class Forward, class... Arguments>
 auto describe_gradient(const dnnl::primitive_attr& attributes, const Forward& forward, const Arguments&... arguments) {
   using Description = typename Primitive::primitive_desc;
@@ -67,17 +67,16 @@ auto describe_gradient(const dnnl::primitive_attr& attributes, const Forward& fo
   else return Description(typename Primitive::desc(arguments...), attributes, engine(), forward);
 }
 
-/// A primitive with its memory objects, made once and executed with new addresses each time. `Slot`s are the indices
-/// that bind() returned.
+/// A primitive with its memory objects, created once and executed with different addresses. A slot is an index returned by bind().
 class Plan {
  public:
   Plan() = default;
-  /// scratchpad: the primitive descriptor's, made with attributes().
+  /// `scratchpad` comes from a primitive descriptor created with attributes().
   Plan(dnnl::primitive primitive, const dnnl::memory::desc& scratchpad);
 
   int bind(int dnnl_argument, const dnnl::memory::desc& desc);  ///< returns the slot
-  void set(int slot, const void* address);                      ///< oneDNN takes no const; arguments bound as inputs are not written
-  void execute(const char* what);                               ///< throws Error; returns when the results are there
+  void set(int slot, const void* address);                      ///< casts away const for oneDNN; inputs are not written
+  void execute(const char* what);                               ///< synchronous; throws Error
 
  private:
   dnnl::primitive primitive_;

@@ -1,4 +1,4 @@
-// Facts about oneDNN that results record, without oneDNN's headers.
+// oneDNN version information for result files. Needs no oneDNN header.
 #pragma once
 
 #include <string>

@@ -1,6 +1,6 @@
-// The loops over the depth of a matrix product, one type an idea: shared tiles, register tiles, asynchronous copies. Each knows what
-// a block computes and how many threads do it; kBlocks such blocks fit into a multiprocessor by their registers.
-// `depth` is at least 1; a product without any terms is one step of zeros.
+// Main loops of a matrix product over its depth (the reduction dimension): shared tiles, register tiles and asynchronous copies. Each type
+// defines its tile size and thread count. A multiprocessor has registers for kBlocks such blocks. `depth` is at least 1, so an empty
+// product runs one step of zeros.
 #pragma once
 
 #include "kernels/device/async_copy.cuh"
@@ -8,23 +8,23 @@
 
 namespace skewbench::gemm {
 
-/// Without register tiles: 16 x 16 outputs a block, one a thread.
+/// 16 x 16 outputs per block, one per thread.
 struct SmallTile {
   static constexpr int kSide = 16;
   static constexpr int kThreads = kSide * kSide;
 };
 static_assert(SmallTile::kSide == kSmallTileSize.rows && SmallTile::kSide == kSmallTileSize.columns, "the plan knows this tile");
 
-/// Every element of A and B is loaded once a block, by one thread, and read by 16 of them from shared memory.
+/// Each element of A and B is loaded once per block, then read from shared memory by 16 threads.
 struct SharedTiles {
   static constexpr TileSize kSize = kSmallTileSize;
   static constexpr int kThreads = SmallTile::kThreads, kBlocks = 1;
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
     constexpr int kSide = SmallTile::kSide;
-    __shared__ float of_a[kSide][kSide + 1], of_b[kSide][kSide + 1];  // [row][k]; the odd pitch gives 16 rows 16 banks
+    __shared__ float of_a[kSide][kSide + 1], of_b[kSide][kSide + 1];  // [row][k]; the odd pitch avoids bank conflicts
     const int x = static_cast<int>(threadIdx.x) % kSide, y = static_cast<int>(threadIdx.x) / kSide;
-    // Lanes run along what is contiguous in global memory.
+    // Map lanes to the dimension that is contiguous in global memory.
     const int row_a = A::kAlongDepth ? y : x, k_a = A::kAlongDepth ? x : y;
     const int row_b = B::kAlongDepth ? y : x, k_b = B::kAlongDepth ? x : y;
     const auto place_a = a.row(row_a);
@@ -36,10 +36,10 @@ struct SharedTiles {
       const Source from_b = b.at(place_b, b.line(k + k_b));
       of_a[row_a][k_a] = from_a.is_inside ? __ldg(from_a.address) : 0;
       of_b[row_b][k_b] = from_b.is_inside ? __ldg(from_b.address) : 0;
-      __syncthreads();  // the step is there
+      __syncthreads();  // the tiles are loaded
 #pragma unroll
       for (int i = 0; i < kSide; ++i) sum = fmaf(of_a[y][i], of_b[x][i], sum);
-      __syncthreads();  // everyone has read it
+      __syncthreads();  // all threads have read them
       k += kSide;
     } while (k < depth);
     target.put(y, x, sum);
@@ -48,7 +48,7 @@ struct SharedTiles {
 
 __device__ inline float4 load_four(const float* from) { return __ldg(reinterpret_cast<const float4*>(from)); }
 
-/// 64 x 64 outputs a block, 8 x 4 a thread, 16-byte accesses; loads, then multiplies.
+/// 64 x 64 outputs per block and 8 x 4 per thread, with 16-byte accesses. Loads and arithmetic do not overlap.
 struct RegisterTiles {
   static constexpr TileSize kSize = kTileSize;
   static constexpr int kThreads = Tile::kThreads, kBlocks = 3;
@@ -68,26 +68,25 @@ struct RegisterTiles {
       slots_b.fill(
           k, [=](int slot, Source from) { of_b[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
           [=](int number, Source from) { reinterpret_cast<float*>(of_b)[number] = from.is_inside ? __ldg(from.address) : 0; });
-      __syncthreads();  // the step is there
+      __syncthreads();  // the tiles are loaded
       tile.template multiply<A::kAlongDepth, B::kAlongDepth>(of_a, of_b);
-      __syncthreads();  // everyone has read it
+      __syncthreads();  // all threads have read them
       k += Tile::kDepth;
     } while (k < depth);
     tile.put(memory);
-    __syncthreads();  // the outputs are there
+    __syncthreads();  // the outputs are staged
     store_tile(memory, target);
   }
 };
 
-/// Two buffers: while one step is multiplied, the next is on its way into the other. Multiplier: RegisterTile or one of
-/// tensor_cores.cuh.
+/// Double buffering: loads the next step while multiplying the current one. Multiplier is RegisterTile or a tile from tensor_cores.cuh.
 template <class Multiplier>
 struct AsyncCopies {
   static constexpr TileSize kSize = kTileSize;
   static constexpr int kThreads = Tile::kThreads, kBlocks = 3;
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
-    __shared__ TileMemory memory;  // A, then B, of even steps; behind them those of odd steps
+    __shared__ TileMemory memory;  // A and B of even steps, then A and B of odd steps
     const Slots<A> slots_a(a);
     const Slots<B> slots_b(b);
     Multiplier tile;
@@ -101,7 +100,7 @@ struct AsyncCopies {
     int here = 0, k = 0;  // the step's first slot
     do {
       device::wait_for_copies();
-      // This thread's copies are done; behind the barrier everyone's are, and everyone has read the other buffer.
+      // After the barrier, all threads have finished their copies and their reads of the other buffer.
       __syncthreads();
       const int there = 2 * Tile::kSlots - here;
       k += Tile::kDepth;
@@ -112,9 +111,9 @@ struct AsyncCopies {
       tile.template multiply<A::kAlongDepth, B::kAlongDepth>(memory + here, memory + here + Tile::kSlots);
       here = there;
     } while (k < depth);
-    __syncthreads();  // everyone has read the last step
+    __syncthreads();  // all threads have read the last step
     tile.put(memory);
-    __syncthreads();  // the outputs are there
+    __syncthreads();  // the outputs are staged
     store_tile(memory, target);
   }
 };

@@ -1,13 +1,13 @@
 // The operands and the target of a matrix product C[row, column] = sum over k of A[row, k] * B[column, k].
 //
-// An operand says where its element (row, k) lies; for B a row is a column of C. All three products of a layer, and all
-// three directions of a convolution, are the same loops over different operands. An operand has
-//   kAlongDepth      whether neighbours in memory are neighbours in k (otherwise: in row)
-//   by_four          whether four such neighbours are 16 aligned bytes, all inside the operand or all outside
-//   row(i), line(k)  what the row alone and k alone say about an address, for indices from the block's origin
-//   line_of_four(k), or row_of_four(i) where neighbours are rows: the same for the first of four, a multiple of 4
-//   at(row, line)    where the element lies, and whether it lies inside; outside it counts as zero
-// It is made for one block: everything that needs 64 bits is in its origin.
+// An operand maps (row, k) to an address. A row of B is a column of C. All three directions of a linear layer or convolution run the same
+// loops over different operands. An operand provides:
+//   kAlongDepth      true if k is the contiguous index, false if row is
+//   by_four          true if groups of four contiguous elements are 16-byte aligned, and entirely in or out of bounds
+//   row(i), line(k)  the row-dependent and k-dependent parts of an address, relative to the block's origin
+//   line_of_four(k), or row_of_four(i) if rows are contiguous: the same for a group of four that starts at a multiple of 4
+//   at(row, line)    the element's address and whether it is in bounds; elements out of bounds count as zero
+// An operand is constructed per block, and only its origin needs 64 bits.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,13 @@
 
 namespace skewbench::gemm {
 
-/// What is left of an extent from `origin` on, as an int: indices inside a block are below 2^30.
+/// Returns extent - origin, clamped to 2^30. Indices within a block stay below that.
 __device__ inline int left_from(int64_t origin, int64_t extent) {
   const int64_t left = extent - origin, most = int64_t{1} << 30;
   return static_cast<int>(left < most ? left : most);
 }
 
-/// Where the calling block works.
+/// The calling block's position in the product.
 struct Place {
   unsigned row_tile, column_tile, split, part;
   __device__ explicit Place(const Grid& grid) {
@@ -34,7 +34,7 @@ struct Place {
   }
 };
 
-/// Nothing may be read at the address of an element outside.
+/// An element's address, which must not be read unless `is_inside`.
 struct Source {
   const float* address;
   bool is_inside;
@@ -44,7 +44,7 @@ struct Source {
 class RowMajor {
  public:
   static constexpr bool kAlongDepth = true;
-  using Row = Source;  // of its first element
+  using Row = Source;  // points to the first element
   struct Line {
     int k;
     bool is_inside;
@@ -72,7 +72,7 @@ class ColumnMajor {
     int i;
     bool is_inside;
   };
-  using Line = Source;  // of its first element
+  using Line = Source;  // points to the first element
   __device__ ColumnMajor(const float* data, int64_t pitch, int64_t first_row, int64_t rows, int64_t first_k, int64_t depth, bool by_four)
       : by_four(by_four), data_(data + first_k * pitch + first_row), pitch_(pitch), rows_(left_from(first_row, rows)),
         depth_(left_from(first_k, depth)) {}
@@ -88,9 +88,9 @@ class ColumnMajor {
   int rows_, depth_;
 };
 
-// --- what becomes of a sum before it is stored ---------------------------------------------------------------------
+// --- epilogues, applied to a sum before it is stored ---------------------------------------------------------------
 
-// For one sum, or for four neighbours. `column` is that of the first.
+// An epilogue takes one sum or four adjacent sums. `column` is the column of the first.
 
 struct Plain {
   template <class Sums>
@@ -99,7 +99,7 @@ struct Plain {
   }
 };
 
-/// bias [columns] or null; with relu, max(., 0), which passes a NaN on.
+/// Adds bias [columns] unless it is null, then applies the optional ReLU. NaN propagates.
 struct BiasRelu {
   const float* bias;
   bool relu;
@@ -114,18 +114,18 @@ struct BiasRelu {
   }
 };
 
-/// The kernel's parameters of where C goes. Where the depth is split, a sum goes into the workspace as it is, and
-/// add_parts() (ordered_sums.h) finishes it.
+/// Kernel parameters for the output C. If the depth is split, raw partial sums go to the workspace and add_parts() (ordered_sums.h) applies
+/// the epilogue.
 template <class Finish>
 struct Output {
   float* data;
   float* parts;        ///< null: not split
   int64_t part_pitch;  ///< floats between two splits' parts, a multiple of 4
-  bool by_four;        ///< four neighbours in a row are 16 aligned bytes, in C and in the bias
+  bool by_four;        ///< groups of four columns are 16-byte aligned in both C and the bias
   Finish finish;
 };
 
-/// C of one block. Rows::row(i): where row i starts, from the start of C, and whether there is one.
+/// Result of Rows::row(i) for Target, a block's view of C: the offset of row i in C, and whether the row exists.
 struct RowStart {
   int64_t offset;
   bool is_inside;
@@ -143,9 +143,9 @@ class Target {
     const RowStart start = rows_.row(row);
     if (start.is_inside && column < columns_) store(start.offset + first_column_, column, sum);
   }
-  /// Of each row, four neighbours each; the last one may have fewer.
+  /// Number of quads (groups of four columns) per row. The last may be partial.
   __device__ int quads() const { return (columns_ + 3) / 4; }
-  /// One of them, by its first column.
+  /// Stores the quad that starts at `column`.
   __device__ void put(int row, int column, float4 sums) const {
     const RowStart start = rows_.row(row);
     if (!start.is_inside) return;

@@ -1,12 +1,11 @@
-// Sums of parts, and of columns, in an order that the problem fixes.
+// Reductions of partial sums and of matrix columns, in an order that depends only on the problem.
 //
-// Idea       a product whose depth is split leaves its partial sums in memory; a second kernel adds them in their order. No
-//            atomics, so the same bits every time
-// Mapping    add_parts: one thread four neighbouring elements; the block strides over parts by the part's pitch.
-//            column_sums: a block of 32 columns x 8 rows walks down a run of rows; the eight meet in shared memory
-// Traffic    the compulsory bytes: each part, or the matrix, read once. column_sums writes and reads 64 partial sums a column more
-// Numerics   float accumulators; add_parts part 0, 1, 2, ...; column_sums rows y, y + 8, ... of a run, then y = 0 .. 7, then the runs
-// Limits     any size >= 1; at most 2^31 - 1 blocks, which is 2^43 elements of parts and 2^36 columns
+// Idea       A split product writes partial sums to memory, and a second kernel adds them in order. No atomics, so it is deterministic.
+// Mapping    add_parts: each thread sums four adjacent elements over all parts.
+//            column_sums: a block of 32 columns x 8 rows sums a run of rows, then combines its eight sums in shared memory.
+// Traffic    Compulsory: the input is read once. column_sums also writes and reads 64 partial sums per column.
+// Numerics   Float sums. add_parts: parts in order. column_sums: rows y, y + 8, ... of a run, then y = 0 .. 7, then the runs.
+// Limits     Any size >= 1, up to 2^31 - 1 blocks (2^43 elements of parts, 2^36 columns).
 #include "kernels/device/cuda_check.h"
 #include "kernels/products/ordered_sums.h"
 
@@ -14,7 +13,7 @@ namespace skewbench::device {
 namespace {
 
 constexpr int kBlock = 256;
-constexpr int kColumns = 32, kRows = 8;  // of column_sums' block: a warp a row
+constexpr int kColumns = 32, kRows = 8;  // block shape of column_sums: one warp per row
 
 __device__ float finished(const PartSum& sum, int64_t column, float value) {
   if (sum.bias) value += sum.bias[column];
@@ -22,9 +21,9 @@ __device__ float finished(const PartSum& sum, int64_t column, float value) {
 }
 
 __global__ void __launch_bounds__(kBlock) add_parts_kernel(PartSum sum, int64_t pitch) {
-  const int64_t first = (int64_t{blockIdx.x} * kBlock + threadIdx.x) * 4;  // of this thread's four
+  const int64_t first = (int64_t{blockIdx.x} * kBlock + threadIdx.x) * 4;  // first of this thread's four elements
   if (first >= sum.size) return;
-  // A part's last quad reaches into its padding, never behind it.
+  // The last quad of a part may extend into the padding, but not past it.
   float4 total = *reinterpret_cast<const float4*>(sum.parts + first);
   for (int64_t part = 1; part < sum.count; ++part) {
     const float4 next = *reinterpret_cast<const float4*>(sum.parts + part * pitch + first);

@@ -1,4 +1,4 @@
-// Sums of parts and of columns against the same sums in the order that ordered_sums.h states, to the bit.
+// Compares add_parts() and column_sums() bit for bit with host sums in the order documented in ordered_sums.h.
 #include "kernels/products/ordered_sums.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -43,7 +43,7 @@ TEST(OrderedSumsCuda, PartsAreAddedInTheirOrder) {
   NEEDS_DEVICE();
   for (const int64_t size : {1, 2, 3, 4, 5, 63, 64, 65, 1023, 1024, 1025})
     for (const int64_t count : {1, 2, 4, 5, 10}) parts_are_added(count, size, {1, false, false});  // nvcc unrolls the loop over parts by 4
-  for (const int64_t size : {77, 78, 79, 80}) {                                                    // a thread stores one to four
+  for (const int64_t size : {77, 78, 79, 80}) {                                                    // tails of one to four elements
     for (const bool relu : {false, true}) {
       parts_are_added(3, size, {7, true, relu});
       parts_are_added(3, size, {1, false, relu});
@@ -82,11 +82,11 @@ void columns_are_summed(int64_t rows, int64_t columns) {
 
 TEST(OrderedSumsCuda, ColumnsAreSummedInRunsOfRows) {
   NEEDS_DEVICE();
-  for (const int64_t rows : {1, 7, 8, 9, 24, 25, 63, 64, 65, 129})  // 24 and 25: three and four turns of a loop that nvcc unrolls by 4
+  for (const int64_t rows : {1, 7, 8, 9, 24, 25, 63, 64, 65, 129})  // 24, 25: three and four iterations of a loop unrolled by 4
     for (const int64_t columns : {1, 31, 33}) columns_are_summed(rows, columns);
   columns_are_summed(70, 68);
-  columns_are_summed(64 * 64 + 1, 3);  // the runs become longer, not more
-  columns_are_summed(64 * 1024, 1);    // so many turns that a wrong step of the row's number would show
+  columns_are_summed(64 * 64 + 1, 3);  // longer runs rather than more runs
+  columns_are_summed(64 * 1024, 1);    // enough iterations to expose a wrong row increment
 }
 
 }  // namespace

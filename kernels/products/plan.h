@@ -1,5 +1,5 @@
-// How a matrix product C[rows, columns] = sum over depth of A * B is cut into blocks of a grid. Host side of tile.cuh; light
-// enough for .cu files.
+// Tiling of a matrix product C[rows, columns] = sum over depth of A * B into a grid. This is the host side of tile.cuh. Cheap to include in
+// .cu files.
 #pragma once
 
 #include <cstdint>
@@ -8,18 +8,18 @@
 
 namespace skewbench::gemm {
 
-/// What a block computes at once.
+/// Outputs per block.
 struct TileSize {
   int64_t rows, columns;
 };
-inline constexpr TileSize kSmallTileSize{16, 16};  ///< of shared_tiles
-inline constexpr TileSize kTileSize{64, 64};       ///< of everything with register tiles
+inline constexpr TileSize kSmallTileSize{16, 16};  ///< for shared_tiles
+inline constexpr TileSize kTileSize{64, 64};       ///< for all versions with register tiles
 
-/// The part that the kernel sees. Blocks are numbered in x, column tiles first: neighbours share the rows of A, which is
-/// the larger operand. Then row tiles, splits of the depth, and parts of the problem (conv2d's input gradient has some).
+/// The kernel's view of a Plan. In blockIdx.x, column tiles vary fastest, so adjacent blocks share rows of A, the larger operand. Then come
+/// row tiles, depth splits, and parts (subproblems of conv2d's input gradient).
 struct Grid {
   unsigned row_tiles, column_tiles, splits;
-  int split_depth;  ///< of every split but the last, a multiple of every tile's depth
+  int split_depth;  ///< depth of each split but the last; a multiple of the tile depth
 };
 
 struct Plan {
@@ -31,12 +31,11 @@ struct Plan {
   }
 };
 
-/// The depth is split where there are fewer tiles than a large GPU runs at once, into parts of at least kLeastSplitDepth.
-/// The rule knows the problem only, not the device: the same product is summed in the same order everywhere. `parts`
-/// products of at most these extents form one grid.
+/// Plans one grid for `parts` products of at most these extents. If there are too few tiles to fill a large GPU, splits the depth into
+/// pieces of at least kLeastSplitDepth. The plan does not depend on the device, so the summation order is the same everywhere.
 inline Plan plan(TileSize tile, int64_t rows, int64_t columns, int64_t depth, int64_t parts = 1) {
   constexpr int64_t kWantedBlocks = 256;                 // two for each of the 108 to 132 multiprocessors of an A100 or H100
-  constexpr int64_t kLeastSplitDepth = 128;              // eight steps; below, storing and adding the parts costs more than it saves
+  constexpr int64_t kLeastSplitDepth = 128;              // eight steps; smaller splits cost more to store and add than they save
   constexpr int64_t kMostSplitDepth = int64_t{1} << 29;  // positions inside a split are ints
   constexpr int64_t kStep = 16;                          // depth of a tile
   Plan result{ceil_div(rows, tile.rows), ceil_div(columns, tile.columns), parts, 1, 0};

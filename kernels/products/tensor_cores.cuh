@@ -1,17 +1,17 @@
-// Matrix products on tensor cores: mma.sync m16n8k8 on tf32, once for tf32's precision and three times for float32's.
+// Matrix products on tensor cores with tf32 mma.sync m16n8k8: one instruction for tf32 precision, or three for float32 precision.
 //
 // A warp owns 32 x 32 outputs, 2 x 4 tiles of 16 x 8. Lane 4g + t reads the block of rows 4g .. 4g + 3 and k 4t .. 4t + 3 of A and of B
-// (tile.cuh), 16 bytes at a time. The instruction wants of A rows g, g + 8 and k t, t + 4 in a lane, of B columns g and k t, t + 4. Which
-// row of C a row of the instruction stands for is free, and so is the order of k, as long as A and B agree:
+// (tile.cuh), 16 bytes at a time. The instruction expects a lane to hold rows g, g + 8 of A and column g of B, each at k = t, t + 4. Rows
+// and k may be permuted freely as long as A and B agree:
 //   row g of row group i (8 rows each, i in [0, 4)) is row 4g + i;  k t and t + 4 of step s in [0, 2) are k 4t + 2s and 4t + 2s + 1
-// So a lane's fragments are its own block. Of C a lane gets, for each of rows 4g .. 4g + 3, columns 8t .. 8t + 7: two 16-byte stores.
+// A lane's fragments are then exactly its own block. It gets rows 4g .. 4g + 3, columns 8t .. 8t + 7 of C: two 16-byte stores per row.
 #pragma once
 
 #include "kernels/products/tile.cuh"
 
 namespace skewbench::gemm {
 
-/// The nearest number of 11 significant bits, ties away from zero; the operand format of the tensor cores.
+/// Rounds to tf32, the tensor cores' operand format: 11 significant bits, ties away from zero.
 __device__ inline uint32_t to_tf32(float value) {
   uint32_t result;
   asm("cvt.rna.tf32.f32 %0, %1;" : "=r"(result) : "f"(value));
@@ -25,7 +25,7 @@ __device__ inline void add_product(float (&sum)[4], const uint32_t (&a)[4], cons
       : "r"(a[0]), "r"(a[1]), "r"(a[2]), "r"(a[3]), "r"(b[0]), "r"(b[1]));
 }
 
-/// What the two multipliers share: which outputs are a lane's.
+/// Base of both multipliers. Maps outputs to lanes.
 class WarpTile {
  public:
   __device__ void put(float4* outputs) const {
@@ -48,10 +48,10 @@ class WarpTile {
     depth_quad_ = lane % 4;
   }
   int row_quad_, column_quad_, depth_quad_;
-  float sum_[2][4][4] = {};  // [16 rows][8 columns][the instruction's four]
+  float sum_[2][4][4] = {};  // [16-row tile][8-column tile][fragment element]
 };
 
-/// Operands rounded to tf32: each product is off by at most 2^-10 + 2^-22 of itself.
+/// Rounds operands to tf32. Each product has a relative error of at most 2^-10 + 2^-22.
 class Tf32Tile : public WarpTile {
  public:
   template <bool kAlongDepthA, bool kAlongDepthB>
@@ -76,10 +76,9 @@ class Tf32Tile : public WarpTile {
   }
 };
 
-/// Operands as sums of two tf32, x = high + low with |x - high - low| <= 2^-22 |x|; three of the four products, since low * low is
-/// below 2^-22 of the whole. The products of one step of 16 are summed by the tensor cores from zero, small ones first, and
-/// added to the rest outside, rounded to nearest: the cores truncate, and over a long depth that would drift.
-/// An infinite operand becomes NaN (infinity - infinity).
+/// Splits each operand into two tf32 values with |x - high - low| <= 2^-22 |x|. Omits low * low, which is below 2^-22 of the product. The
+/// tensor cores sum each step of 16 from zero, small products first. Steps are accumulated outside them with round-to-nearest, because
+/// their truncation would drift over a long depth. An infinite operand gives NaN (infinity - infinity).
 class ThreeTf32Tile : public WarpTile {
  public:
   template <bool kAlongDepthA, bool kAlongDepthB>
@@ -87,7 +86,7 @@ class ThreeTf32Tile : public WarpTile {
     float of_a[4][4], of_b[4][4];
     read_block<kAlongDepthA>(a, row_quad_, depth_quad_, of_a);
     read_block<kAlongDepthB>(b, column_quad_, depth_quad_, of_b);
-    Split columns[2][4][2];  // [step][tile][the instruction's two]
+    Split columns[2][4][2];  // [step][tile][fragment element]
 #pragma unroll
     for (int j = 0; j < 4; ++j)
 #pragma unroll

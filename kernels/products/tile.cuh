@@ -1,18 +1,18 @@
-// The tile of a matrix product: how operands lie in shared memory, how they get there, and how a thread reads them.
+// Tiles of a matrix product: their layout in shared memory, and how threads fill and read them.
 //
-// A block of 128 threads computes 64 x 64 outputs, 16 steps of the depth at once: 64 x 16 floats of A and as many of B, 4 KB
-// each. Four warps, 2 x 2, own 32 x 32 outputs each. All accesses to shared memory are 16 bytes wide and free of bank
-// conflicts, whichever index of an operand is contiguous in global memory, so nothing is transposed on the way:
+// A block of 128 threads computes 64 x 64 outputs. Each step covers a depth of 16, or 64 x 16 floats (4 KB) each of A and B. Four warps in
+// a 2 x 2 grid own 32 x 32 outputs each. Shared memory is accessed in 16-byte slots without bank conflicts. There is one swizzled layout
+// for each choice of contiguous index, so nothing is transposed:
 //
-//   along the depth   a slot is four neighbours in k of one row: slot = position * 4 + (chunk ^ (position / 2 % 4)), chunk = k / 4.
-//                     Row 32a + 4b + i has the position 32a + 8i + b, so rows 4b + i of neighbouring b are neighbours
-//   along the rows    a slot is four neighbouring rows of one k: slot = k * 16 + (row / 4 ^ k / 4 * 2)
+//   along the depth   a slot holds four consecutive k of one row: slot = position * 4 + (chunk ^ (position / 2 % 4)), chunk = k / 4.
+//                     Row 32a + 4b + i has position 32a + 8i + b, so rows 4b + i with consecutive b are adjacent.
+//   along the rows    a slot holds four consecutive rows of one k: slot = k * 16 + (row / 4 ^ k / 4 * 2)
 //
-// The reader's unit is a block of four rows and four k (row quad u in [0, 16), depth quad v in [0, 4)): four slots in both
-// layouts. Slots whose numbers differ mod 8 lie in different banks, and eight lanes are served at once:
-//   lanes of neighbouring u at one v (registers): positions p .. p + 7 and one chunk, or slots k * 16 + u: eight numbers
-//   lanes of two u, an even one first, and all v (tensor cores): positions p, p + 1 and four chunks; or u ^ 2v: eight numbers
-//   a writer's lanes: two positions and four chunks, or eight u of one k: eight numbers
+// A thread reads blocks of four rows by four k (row quad u in [0, 16), depth quad v in [0, 4)), which are four slots in either layout.
+// Eight lanes are served at once. They avoid bank conflicts because their slots differ mod 8 in each access pattern:
+//   register tiles (consecutive u, one v): positions p .. p + 7 of one chunk, or slots k * 16 + u
+//   tensor cores (an even u and u + 1, all v): positions p, p + 1 of four chunks, or u ^ 2v
+//   writes: two positions of four chunks, or eight u of one k
 #pragma once
 
 #include "kernels/products/operands.cuh"
@@ -20,14 +20,14 @@
 namespace skewbench::gemm {
 
 struct Tile {
-  static constexpr int kRows = 64, kColumns = 64;  // 2 x 64 floats loaded for 64 x 64 multiply-adds: 32 of them a float
-  static constexpr int kDepth = 16;                // four slots a row: a 64-byte piece of a row of global memory
+  static constexpr int kRows = 64, kColumns = 64;  // 2 x 64 loads for 64 x 64 multiply-adds: 32 per float
+  static constexpr int kDepth = 16;                // four slots per row: 64 contiguous bytes of global memory
   static constexpr int kThreads = 128;             // 8 x 4 outputs each: 12 shared 16-byte loads for 128 multiply-adds
   static constexpr int kSlots = kRows * kDepth / 4;
 };
 static_assert(Tile::kRows == Tile::kColumns, "A and B share the layout");
 static_assert(Tile::kSlots == 2 * Tile::kThreads, "a thread fills two slots of an operand");
-/// Two steps of both operands; or all outputs, once nobody needs the operands any more.
+/// Holds two steps of both operands. Reused for the outputs after the last step.
 using TileMemory = float4[4 * Tile::kSlots];
 static_assert(4 * Tile::kSlots == Tile::kRows * Tile::kColumns / 4, "the outputs take as much as two steps");
 static_assert(Tile::kRows == kTileSize.rows && Tile::kColumns == kTileSize.columns, "the plan knows this tile");
@@ -39,7 +39,7 @@ class Slots {
   __device__ explicit Slots(const Operand& operand) : operand_(operand) {
     const int thread = static_cast<int>(threadIdx.x);
     if constexpr (Operand::kAlongDepth) {
-      const int position = thread / 4, chunk = thread % 4;  // position in [0, 32); the second slot's is 32 more
+      const int position = thread / 4, chunk = thread % 4;  // position in [0, 32); + 32 for the second slot
       row_ = position % 8 * 4 + position / 8;
       k_ = chunk * 4;
       slot_ = position * 4 + (chunk ^ (position / 2 % 4));
@@ -49,15 +49,15 @@ class Slots {
     } else {
       const int quad = thread % 16;
       row_ = quad * 4;
-      k_ = thread / 16;  // [0, 8); the second slot's is 8 more
+      k_ = thread / 16;  // in [0, 8); + 8 for the second slot
       slot_ = k_ * 16 + (quad ^ (k_ / 4 * 2));
       second_ = (k_ + 8) * 16 + (quad ^ ((k_ + 8) / 4 * 2));
       row_of_first_ = operand.row_of_four(row_);
     }
   }
 
-  /// Fills the slots with the step that starts at k: four(slot, source) for 16 bytes, or one(float's number, source) for
-  /// each of the four.
+  /// Fills the slots for the step that starts at k. Calls four(slot, source) per slot if aligned, and otherwise one(float index, source)
+  /// per element.
   template <class Four, class One>
   __device__ void fill(int k, Four four, One one) const {
     if constexpr (Operand::kAlongDepth) {
@@ -66,7 +66,7 @@ class Slots {
         four(slot_, operand_.at(row_of_first_, line));
         four(second_, operand_.at(row_of_second_, line));
       } else {
-#pragma unroll 1  // the rare path: a quarter of its code
+#pragma unroll 1  // rare path; unrolling would quadruple its code
         for (int j = 0; j < 4; ++j) {
           const auto line = operand_.line(k + k_ + j);
           one(4 * slot_ + j, operand_.at(row_of_first_, line));
@@ -111,12 +111,12 @@ __device__ void read_block(const float4* tile, int u, int v, float (&block)[4][4
   }
 }
 
-/// Where four neighbouring outputs wait in shared memory for being stored. Eight lanes write eight quads of one row
-/// (registers), or every second quad of two rows 4g, 4g + 4 (tensor cores): eight different numbers mod 8.
+/// Shared memory slot that stages four adjacent outputs. Eight lanes write eight quads of one row (register tiles) or every second quad of
+/// rows 4g and 4g + 4 (tensor cores). In both cases their slots differ mod 8.
 __device__ inline int output_slot(int row, int quad) { return row * (Tile::kColumns / 4) + (quad ^ (row / 4 % 2)); }
 
-/// Stores the tile of outputs that lies in shared memory: a row is 256 contiguous bytes. Through shared memory, since a thread
-/// that held its outputs in registers would need the code below once for each of them.
+/// Stores the staged outputs, 256 contiguous bytes per row. Storing directly from registers would replicate this code for every output of a
+/// thread.
 template <class Target>
 __device__ void store_tile(const float4* outputs, const Target& target) {
   constexpr int kQuads = Tile::kColumns / 4, kRowsAtOnce = Tile::kThreads / kQuads;
@@ -127,13 +127,13 @@ __device__ void store_tile(const float4* outputs, const Target& target) {
     target.put(row, 4 * quad, outputs[output_slot(row, quad)]);
 }
 
-/// 8 x 4 outputs a thread, each the sum of its products in the order of k, one fused multiply-add a product.
+/// Computes 8 x 4 outputs per thread, with one fused multiply-add per product in ascending order of k.
 class RegisterTile {
  public:
   __device__ RegisterTile() {
     const int lane = static_cast<int>(threadIdx.x % 32), warp = static_cast<int>(threadIdx.x / 32);
-    row_quad_ = warp % 2 * 8 + lane / 8;     // and 4 more; of A
-    column_quad_ = warp / 2 * 8 + lane % 8;  // of B
+    row_quad_ = warp % 2 * 8 + lane / 8;     // in A; the second quad is row_quad_ + 4
+    column_quad_ = warp / 2 * 8 + lane % 8;  // in B
   }
 
   /// Adds the products of one step.

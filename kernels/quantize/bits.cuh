@@ -1,7 +1,7 @@
-// bits.h by warps and thread blocks, for threads that have one coordinate or four at once. For .cu files of this folder.
+// Warp- and block-level counterparts of bits.h, with one or four coordinates per thread. For the .cu files in this folder.
 //
-// Loops whose number of turns is not known, those over planes among them, are not unrolled: they have few, and what is never reached is
-// never tested.
+// Loops with unknown trip counts, such as those over bit planes, are not unrolled. They are short, so the unrolled code would never be
+// reached or tested.
 #pragma once
 
 #include "kernels/device/launch.h"
@@ -13,17 +13,17 @@ namespace skewbench::quantize {
 using device::Pack;
 
 inline constexpr unsigned kWholeWarp = 0xFFFFFFFFu;
-inline constexpr int kWarpsOfBlock = kLanes / device::kWarp;  // at most: the size of tree_of_block's scratch memory
+inline constexpr int kWarpsOfBlock = kLanes / device::kWarp;  // upper bound; sizes the scratch array of tree_of_block
 
-// A thread's unit is kWidth neighbouring numbers: 1, or 4, which are one 16-byte access and share one Philox block.
+// A thread handles a unit of kWidth adjacent values, 1 or 4. Four values share one 16-byte access and one Philox block.
 
-/// Units that `count` numbers touch.
+/// Number of units that cover `count` values.
 template <int kWidth>
 SKEWBENCH_HOST_DEVICE int64_t units_of(int64_t count) {
   return kWidth == 1 ? count : (count + 3) >> 2;
 }
 
-/// The unit's numbers, `fill` behind x[count - 1]; unit < units_of(count), and x is 16-byte aligned for four.
+/// Loads a unit, padding with `fill` past x[count - 1]. Requires unit < units_of(count) and, for kWidth = 4, 16-byte aligned x.
 template <int kWidth>
 __device__ Pack<kWidth> load_unit(const float* x, int64_t unit, int64_t count, float fill = 0) {
   const int64_t i = kWidth * unit;
@@ -35,7 +35,7 @@ __device__ Pack<kWidth> load_unit(const float* x, int64_t unit, int64_t count, f
   }
 }
 
-/// The same the other way: out = value, or out + value where `add` says so; what lies behind out[count - 1] is not touched.
+/// Stores a unit, or adds it to out if `add` is set. Writes nothing past out[count - 1].
 template <int kWidth>
 __device__ void store_unit(float* out, int64_t unit, int64_t count, Pack<kWidth> value, bool add = false) {
   const int64_t i = kWidth * unit;
@@ -60,11 +60,11 @@ __device__ void draw_unit(const Draws& draws, int64_t unit, uint32_t (&draw)[kWi
   }
 }
 
-/// A warp packs the codes of its units: of one number, plane p of the warp's group is a ballot; of four, eight lanes put their nibbles of a
-/// group together. `words` is where the lane's group stands; a group behind the last code is not `is_inside`, and not stored.
+/// Packs a warp's codes. For kWidth = 1 each bit plane is a ballot. For kWidth = 4, eight lanes combine their nibbles. `words` points to
+/// the lane's group. For groups past the last code, `is_inside` is false and nothing is stored.
 template <int kWidth>
 __device__ void store_codes(const uint32_t (&code)[kWidth], int bits, uint32_t* words, bool is_inside) {
-  const int lane = static_cast<int>(threadIdx.x) % (device::kWarp / kWidth);  // of those that share a group
+  const int lane = static_cast<int>(threadIdx.x) % (device::kWarp / kWidth);  // among the lanes that share a group
   uint32_t mine = 0;
   int p = 0;
 #pragma unroll 1
@@ -83,7 +83,7 @@ __device__ void store_codes(const uint32_t (&code)[kWidth], int bits, uint32_t* 
   if (kWidth == 1 && lane < bits && is_inside) words[lane] = mine;
 }
 
-/// The codes of a unit whose group stands at `words`.
+/// Loads the codes of a unit whose group starts at `words`.
 template <int kWidth>
 __device__ void load_codes(const uint32_t* words, int64_t unit, int bits, uint32_t (&code)[kWidth]) {
   const int first = static_cast<int>(unit % (kGroup / kWidth)) * kWidth;
@@ -104,19 +104,19 @@ struct Plus {
     return a + b;
   }
 };
-/// Of magnitudes: a NaN is larger than all.
+/// Maximum of magnitudes. NaN counts as the largest.
 struct Larger {
   __device__ double operator()(double a, double b) const { return a > b || a != a ? a : b; }
 };
 
-/// A thread's lanes as a balanced tree of neighbours.
+/// Reduces a thread's lanes in a balanced pairwise tree.
 template <int kWidth, class T, class Combine>
 __device__ T tree_of_thread(const T (&lane)[kWidth], Combine combine) {
   if constexpr (kWidth == 1) return lane[0];
   else return combine(combine(lane[0], lane[1]), combine(lane[2], lane[3]));
 }
 
-/// The warp's values as a balanced tree of neighbours; lane 0 gets the result, the others a part of it.
+/// Reduces a warp in a balanced pairwise tree. Only lane 0 gets the full result.
 template <class T, class Combine>
 __device__ T tree_of_warp(T value, Combine combine) {
 #pragma unroll
@@ -124,18 +124,18 @@ __device__ T tree_of_warp(T value, Combine combine) {
   return value;
 }
 
-/// The threads' values as a balanced tree of neighbours, warps without a thread counting as 0; thread 0 gets the result. The block has
-/// whole warps. `of_warps` is used once: a second call needs memory of its own or a barrier between.
+/// Reduces a block of whole warps in a balanced pairwise tree, counting missing warps as 0. Thread 0 gets the result. Reusing `of_warps`
+/// requires a barrier.
 template <class T, class Combine>
 __device__ T tree_of_block(T value, T (&of_warps)[kWarpsOfBlock], Combine combine) {
   value = tree_of_warp(value, combine);
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warps = static_cast<int>(blockDim.x) / device::kWarp;
   if (lane == 0) of_warps[threadIdx.x / device::kWarp] = value;
-  __syncthreads();  // every warp's value is there
+  __syncthreads();  // all warp results are ready
   return tree_of_warp(lane < warps ? of_warps[lane] : T{0}, combine);
 }
 
-/// lane_sum of terms in memory by a block that has a thread for every lane in use: lane_threads(count). Thread 0 gets it.
+/// Computes lane_sum of `terms` with a block of lane_threads(count) threads. Thread 0 gets the result.
 template <class Combine>
 __device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsOfBlock], Combine combine) {
   double lane = 0;
@@ -144,7 +144,7 @@ __device__ double lanes_of_block(int64_t count, const double* terms, double (&of
   return tree_of_block(lane, of_warps, combine);
 }
 
-/// Threads of a block that has one for every kWidth lanes that `count` terms use, in whole warps.
+/// Block size for `count` terms: one thread per kWidth lanes in use, rounded up to whole warps.
 template <int kWidth = 1>
 unsigned lane_threads(int64_t count) {
   const int64_t units = ceil_div(count, kWidth), most = kLanes / kWidth;

@@ -1,16 +1,15 @@
-// Levels of images: messages and back.
+// Encoding and decoding of quantised images.
 //
-// v1 byte_per_thread          a thread divides for its own byte; a warp has a group of 32 levels, and a ballot is a word of the message.
-//                             Any problem; integer divisions by numbers that the compiler does not know, and a Philox block, for every byte
-// v2 tables_in_shared_memory  there are 256 bytes and at most 256 levels: a block's threads divide once each to fill a table, and sixteen
-//                             bytes a thread are looked up. They are one 16-byte access, share four Philox blocks, and stay packed, four
-//                             levels a register: a multiplication collects or spreads the four bits of a plane; two lanes put a word of the
-//                             message together. images 16-byte aligned. A block of 4096 bytes: below some half a million a GPU is not full,
-//                             and v1 has more blocks
+// v1 byte_per_thread          One byte per thread. A warp covers a group of 32 levels, and each ballot is a message word. Any problem.
+//                             Every byte costs integer divisions by run-time values and a Philox block.
+// v2 tables_in_shared_memory  A block fills a 256-entry table with one division per thread, then each thread looks up sixteen bytes. These
+//                             share one 16-byte access and four Philox blocks, and stay packed four to a register. A multiplication gathers
+//                             or spreads the four bits of a plane, and two lanes assemble a message word. Images must be 16-byte aligned. A
+//                             block takes 4096 bytes, so fewer than about half a million bytes do not fill a GPU. v1 has more blocks.
 //
-// Mapping    256 threads a block
-// Traffic    the compulsory bytes
-// Numerics   image_levels.h, to the bit
+// Mapping    256 threads per block.
+// Traffic    Compulsory.
+// Numerics   Bit-exact as specified in image_levels.h.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
 #include "kernels/quantize/image_levels.h"
@@ -18,8 +17,8 @@
 namespace skewbench::quantize {
 namespace {
 
-constexpr int kBlock = 256;    // one for every entry of a table
-constexpr int kOfThread = 16;  // v2: bytes
+constexpr int kBlock = 256;    // one thread per table entry
+constexpr int kOfThread = 16;  // v2: bytes per thread
 
 __global__ void __launch_bounds__(kBlock)
     image_levels_encode_v1_kernel(ImageLevels problem, Draws draws, const uint8_t* images, uint32_t* message) {
@@ -41,12 +40,12 @@ __global__ void __launch_bounds__(kBlock) image_levels_decode_v1_kernel(ImageLev
   images[i] = value_of<T>(problem, level[0]);
 }
 
-// The bits 0, 8, 16, 24 of `bytes`, which has no others, as bits 0 .. 3: the products land on 24 .. 27, and no two on one bit.
+// Gathers bits 0, 8, 16, 24 into bits 0 .. 3. Other bits must be 0. The partial products land on bits 24 .. 27 without carries.
 __device__ uint32_t collected(uint32_t bytes) { return bytes * 0x01020408u >> 24; }
-// The way back, for bits 0 .. 3 of `nibble`, which has no others.
+// Inverse of collected(). `nibble` must be below 16.
 __device__ uint32_t spread(uint32_t nibble) { return nibble * 0x00204081u & 0x01010101u; }
 
-// Bytes 16 unit .. 16 unit + 15, zeros behind the last; 16 unit < count.
+// Loads bytes 16 unit .. 16 unit + 15, zero-padded past the end. Requires 16 unit < count.
 __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count, uint32_t (&bytes)[4]) {
   if (unit < count / kOfThread) {
     const uint4 all = reinterpret_cast<const uint4*>(images)[unit];
@@ -60,7 +59,7 @@ __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count,
     if (c < rest) bytes[c / 4] |= uint32_t{images[unit * kOfThread + c]} << 8 * (c % 4);
 }
 
-// Levels of the four bytes in `bytes`, packed as they are.
+// Returns the levels of four packed bytes, packed the same way.
 __device__ uint32_t levels_of(uint32_t bytes, const PhiloxBlock& draw, const LevelOfByte* table) {
   return level_of(table[bytes & 255], draw.a) | level_of(table[bytes >> 8 & 255], draw.b) << 8 |
          level_of(table[bytes >> 16 & 255], draw.c) << 16 | level_of(table[bytes >> 24], draw.d) << 24;
@@ -78,7 +77,7 @@ __global__ void __launch_bounds__(kBlock)
   for (int q = 0; q < 4; ++q) {
     PhiloxBlock draw{};
     if (problem.rounding == Rounding::stochastic) draw = draws.quad(4 * unit + q);
-    levels[q] = levels_of(levels[q], draw, table);  // byte 0 is on or below lo: what stands behind the last byte has level 0
+    levels[q] = levels_of(levels[q], draw, table);  // 0 <= lo, so the zero padding gets level 0
   }
   const bool is_upper = threadIdx.x % 2 != 0;
   int p = 0;
@@ -92,7 +91,7 @@ __global__ void __launch_bounds__(kBlock)
   } while (++p < problem.bits);
 }
 
-// The thread's sixteen levels, packed four a word; 16 unit < count.
+// Loads the thread's sixteen levels, four per word. Requires 16 unit < count.
 __device__ void load_levels(const ImageLevels& problem, const uint32_t* message, int64_t unit, uint32_t (&levels)[4]) {
   const uint32_t* const words = message + unit / 2 * problem.bits;
   const int shift = unit % 2 ? 16 : 0;

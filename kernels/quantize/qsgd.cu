@@ -1,19 +1,19 @@
-// QSGD: messages and back.
+// QSGD encoding and decoding.
 //
-// v1 coordinate_per_thread  three kernels: the norm's share of every chunk of 2048 coordinates, a bucket's scale from its chunks, then
-//                           levels. A warp has a group of 32 codes, and a ballot is a word of the message. Any problem; a coordinate's
-//                           thread computes a Philox block of four numbers and uses one of them
-// v2 four_at_once           the same with four neighbouring coordinates a thread: one 16-byte access, and one Philox block, which is most
-//                           of the arithmetic. x and out 16-byte aligned; at most 2^33 coordinates, as quads are numbered in 32 bits
-// v3 warp_per_bucket        a bucket of up to 2048 coordinates, one chunk, needs no other thread's help: its warp computes the norm by
-//                           shuffles and then the levels in one kernel, without barriers, scratch memory or a scale that goes through
-//                           memory. x 16-byte aligned. Buckets below 128 leave lanes idle
+// v1 coordinate_per_thread  Three kernels compute partial norms per chunk of 2048 coordinates, the scale per bucket, and the levels. A warp
+//                           covers a group of 32 codes, and each ballot is a message word. Any problem. Each thread uses only one of the
+//                           four numbers in its Philox block.
+// v2 four_at_once           Four adjacent coordinates per thread share one 16-byte access and one Philox block, the main arithmetic cost. x
+//                           and out must be 16-byte aligned. Up to 2^33 coordinates, as quad indices have 32 bits.
+// v3 warp_per_bucket        For buckets of up to 2048 coordinates (one chunk). One warp computes the norm with shuffles and then the
+//                           levels, in one kernel without barriers or a workspace. x must be 16-byte aligned. Buckets smaller than 128
+//                           leave lanes idle.
 //
-// Mapping    v1, v2: a block a chunk, then a block a bucket, a thread one or four lanes of bits.h; levels and decoding 256 threads a block.
-//            v3: eight warps a block; a lane has four neighbouring coordinates of every 128, so eight lanes of bits.h
-// Traffic    encode reads x twice, where the minimum reads it once: v3 from the first-level cache where a multiprocessor's buckets fit, as
-//            64 buckets of 512 do, or from the second; decode the compulsory bytes
-// Numerics   qsgd.h and bits.h, to the bit
+// Mapping    v1, v2: one block per chunk, then per bucket, with one or four bits.h lanes per thread. Levels and decoding use 256 threads.
+//            v3: eight warps per block. A thread takes four adjacent coordinates out of every 128, or eight bits.h lanes.
+// Traffic    Encoding reads x twice. In v3 the second read hits L1 if a multiprocessor's buckets fit (64 buckets of 512 do), and L2
+//            otherwise. Decoding has only compulsory traffic.
+// Numerics   Bit-exact as specified in qsgd.h and bits.h.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
 #include "kernels/quantize/qsgd.h"
@@ -22,15 +22,15 @@ namespace skewbench::quantize {
 namespace {
 
 constexpr int kBlock = 256;                          // threads for levels
-constexpr int kWarps = kBlock / device::kWarp;       // v3: buckets of a block
-constexpr int kHalves = kLanes / 4 / device::kWarp;  // v3: the lanes of bits.h are two times 128
+constexpr int kWarps = kBlock / device::kWarp;       // v3: buckets per block
+constexpr int kHalves = kLanes / 4 / device::kWarp;  // v3: the lanes of bits.h form two halves of 128
 
-/// A problem as kernels need it.
+/// The problem as a kernel parameter.
 struct Buckets {
   int64_t count;
-  int64_t bucket;  // no longer than the tensor needs
+  int64_t bucket;  // bucket length, capped to fit the tensor
   int64_t number;
-  unsigned parts;  // chunks of a bucket; those that the last bucket lacks are empty
+  unsigned parts;  // chunks per bucket; the last bucket may have empty ones
   int bits;
   float levels;
   bool is_maximum;
@@ -58,7 +58,7 @@ struct Buckets {
   }
 };
 
-// Adds the unit's shares to its lanes: what norms add up or compare.
+// Accumulates the unit's norm terms into its lanes.
 template <int kWidth, class Combine>
 __device__ void add_shares(const Buckets& of, const float* x, int64_t unit, double (&lane)[kWidth], Combine combine) {
   const Pack<kWidth> v = load_unit<kWidth>(x, unit, of.count);
@@ -66,7 +66,7 @@ __device__ void add_shares(const Buckets& of, const float* x, int64_t unit, doub
   for (int c = 0; c < kWidth; ++c) lane[c] = combine(lane[c], of.is_maximum ? fabs(double(v.of[c])) : double(v.of[c]) * double(v.of[c]));
 }
 
-// Calls with the operation of the norm. Uniform, and cheaper than two kernels.
+// Invokes `call` with the norm's reduction operator. The branch is uniform and cheaper than two kernels.
 template <class Call>
 __device__ double with_norm(bool is_maximum, Call call) {
   return is_maximum ? call(Larger()) : call(Plus());
@@ -74,7 +74,7 @@ __device__ double with_norm(bool is_maximum, Call call) {
 
 __device__ uint32_t scale_of(double shares, bool is_maximum) { return scale_bits(static_cast<float>(is_maximum ? shares : sqrt(shares))); }
 
-// The codes of a unit; unit < units_of(count)
+// Computes the codes of a unit. Requires unit < units_of(count).
 template <int kWidth>
 __device__ void encode_unit(const Buckets& of, const Draws& draws, const float* x, int64_t unit, float scale, uint32_t (&code)[kWidth]) {
   if (!(scale > 0)) return;
@@ -85,7 +85,7 @@ __device__ void encode_unit(const Buckets& of, const Draws& draws, const float* 
   for (int c = 0; c < kWidth; ++c) code[c] = signed_code(v.of[c], stochastic_level(fabsf(v.of[c]), scale, of.levels, draw[c]));
 }
 
-// partials[chunk] = sum or maximum of the chunk's shares
+// partials[chunk] = sum or maximum of the chunk's norm terms
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, const float* x, double* partials) {
   __shared__ double of_warps[kWarpsOfBlock];
@@ -100,7 +100,7 @@ __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, 
   if (threadIdx.x == 0) partials[blockIdx.x] = shares;
 }
 
-// message[bucket] = its scale
+// message[bucket] = the bucket's scale
 __global__ void __launch_bounds__(kLanes) qsgd_scale_kernel(Buckets of, const double* partials, uint32_t* message) {
   __shared__ double of_warps[kWarpsOfBlock];
   const double shares = with_norm(
@@ -129,7 +129,7 @@ __global__ void __launch_bounds__(kBlock) qsgd_decode_kernel(Buckets of, const u
   store_unit(out, unit, of.count, value, add);
 }
 
-// The bucket's shares in the order of bits.h; its quads are first .. first + quads - 1. Lane 0 gets them.
+// Reduces the norm terms of quads [first, first + quads) in the order of bits.h. Lane 0 gets the result.
 template <class Combine>
 __device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t first, int quads, Combine combine) {
   double lanes[kHalves][4] = {};
@@ -147,7 +147,7 @@ __device__ double shares_of_bucket(const Buckets& of, const float* x, int64_t fi
 __global__ void __launch_bounds__(kBlock) qsgd_encode_buckets_kernel(Buckets of, Draws draws, const float* x, uint32_t* message) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp;
   const int64_t b = int64_t{blockIdx.x} * kWarps + threadIdx.x / device::kWarp;
-  if (b >= of.number) return;  // the whole warp
+  if (b >= of.number) return;  // warp-uniform
   const int64_t first = b * (of.bucket / 4);
   const int quads = static_cast<int>(units_of<4>(min(of.bucket, of.count - b * of.bucket)));  // [1, 512]
   const double shares = with_norm(of.is_maximum, [&](auto combine) { return shares_of_bucket(of, x, first, quads, combine); });

@@ -1,13 +1,13 @@
-// Scaled sign with error feedback: messages and back.
+// Scaled sign encoding and decoding with error feedback.
 //
-// v1 coordinate_per_thread  a warp's ballot is a word of the message. Any problem; 4 bytes an access
-// v2 four_at_once           four neighbouring coordinates a thread are one 16-byte access. x, memory and out 16-byte aligned
+// v1 coordinate_per_thread  Each warp ballot is a message word. Any problem, with 4-byte accesses.
+// v2 four_at_once           Four adjacent coordinates per thread in one access. x, memory and out must be 16-byte aligned.
 //
-// Idea       three kernels: a chunk's signs, which need no scale, and its sum of magnitudes; the scale; what is kept
-// Mapping    signs: a block a chunk of 2048, a thread one or four lanes of bits.h. Scale: one block. What is kept, and decoding: 256
-//            threads a block
-// Traffic    x and the memory are read twice, 8n bytes more than the minimum; both may still be in the second-level cache
-// Numerics   scaled_sign.h and bits.h, to the bit
+// Idea       Three kernels compute each chunk's signs and sum of magnitudes, then the scale, then the residual.
+// Mapping    Signs: one block per chunk of 2048, with one or four bits.h lanes per thread. Scale: one block. Residual and decoding: 256
+//            threads per block.
+// Traffic    x and the error memory are read twice, 8n bytes above the minimum. The second read may hit L2.
+// Numerics   Bit-exact as specified in scaled_sign.h and bits.h.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
 #include "kernels/quantize/scaled_sign.h"

@@ -1,27 +1,25 @@
-// A few coordinates of a tensor: which ones, and moving their values.
+// Sparsification: selecting coordinates of a tensor and moving their values.
 //
-// TopK, RandomK  a radix select of the k largest keys. Digit by digit from the top: a histogram over the keys that agree with the digits
-//                found so far, and the digit in which the k-th largest lies. Then the threshold is known, and per chunk of 2048 keys how
-//                many are larger and how many equal; a prefix sum over chunks says where each one's indices go, so the result has a fixed
-//                length and order without sorting. Histograms are the only place where atomics add: integers, so their order does not
-//                matter
-//   v1 byte_digits        four histograms of 256 bins, one key a thread at a time. Any problem. The keys are read six times: 24n bytes
-//                         where the minimum is 4n
-//   v2 eleven_bit_digits  three histograms of 2048 bins over 16-byte accesses; a block takes 16384 keys, so that handing 2048 bins on is an
-//                         eighth of its work; eight neighbouring keys a thread, so that placing takes one prefix sum a chunk instead of
-//                         eight. The keys are read five times. x 16-byte aligned. Leaves a GPU idle below some two million keys; v1 does
-//                         not
-//   RandomK               writes its random numbers first, a Philox block a 16-byte store: drawing them anew in each pass would cost more
-//                         arithmetic than a GPU has for the time of reading them
-// Significant    v1 ballots: v and w are read once; a ballot is a word of a mask, 1/64 of them, from which the indices are written when
-//                prefix sums over chunks of 8192 have said where each one's begin. A thread's indices lie side by side, so where most
-//                coordinates are significant their stores take up to 8 times the sectors that they need. Any problem, any alignment of 4
+// TopK, RandomK  Radix select of the k largest keys, most significant digit first. Each pass builds a histogram of the keys that match the
+//                prefix so far and finds the digit of the k-th largest. Each chunk of 2048 keys then counts the keys above and at the
+//                threshold. A prefix sum gives the chunks' output offsets, so the result has a fixed length and order without sorting. Only
+//                histograms use atomics. They add integers, so the order does not matter.
+//   v1 byte_digits        Four histograms of 256 bins, one key per thread at a time. Any problem. Reads the keys six times: 24n bytes
+//                         against a minimum of 4n.
+//   v2 eleven_bit_digits  Three histograms of 2048 bins, with 16-byte accesses. A block takes 16384 keys, so flushing its bins is an eighth
+//                         of its work. Eight adjacent keys per thread need one prefix sum per chunk instead of eight. Reads the keys five
+//                         times. x must be 16-byte aligned. Unlike v1, it underuses a GPU below about two million keys.
+//   RandomK               Stores its random keys first, one Philox block per 16-byte store. Regenerating them in each pass would take
+//                         longer than reading them.
+// Significant    v1 ballots: reads v and w once and stores the ballots as a bit mask 1/64 their size. Prefix sums over chunks of 8192 give
+//                the offsets for the indices. Each thread writes consecutive indices, so stores touch up to 8 times the necessary sectors
+//                if most coordinates are significant. Any problem, 4-byte alignment.
 // Gather, Take, Scatter
-//                v1 value_per_thread: consecutive lanes have consecutive indices, so with k near n their accesses share lines; 4 bytes cost
-//                a sector of 32 where the neighbours are not sent. Zeros are written by a memset, which no kernel beats. Any alignment of 4
+//                v1 value_per_thread: consecutive lanes take consecutive indices, so accesses coalesce if k is near n. An isolated value
+//                costs a 32-byte sector. A memset writes the zeros, which no kernel beats. 4-byte alignment.
 //
-// Mapping    256 threads a block, a block a chunk; one block for digits and prefix sums
-// Numerics   integers, moved bits, a product in double: the reference's bits
+// Mapping    One block of 256 threads per chunk. A single block finds digits and prefix sums.
+// Numerics   Integer arithmetic, copies and one product in double. Bit-identical to the reference.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
 #include "kernels/quantize/sparse.h"
@@ -29,10 +27,10 @@
 namespace skewbench::quantize {
 namespace {
 
-constexpr int kBlock = 256;  // threads of every kernel
+constexpr int kBlock = 256;  // block size of every kernel
 constexpr int kWarps = kBlock / device::kWarp;
 
-// The k largest keys, a key being words[i] & mask; of equal ones the lowest index wins.
+// Selects the k largest keys words[i] & mask. Ties go to the lowest index.
 struct RadixSelect {
   int64_t count, k;
   const uint32_t* words;
@@ -47,24 +45,24 @@ template <int version>
 struct Plan {
   static constexpr int kWidth = 1, kBins = 256, kDigits = 4;
   static constexpr Digit kDigit[kDigits] = {{24, 8}, {16, 8}, {8, 8}, {0, 8}};
-  static constexpr int64_t kKeysOfHistogram = kSelectChunk;  // of a block
-  static constexpr int kKeysOfThread = 1;                    // where indices are placed
+  static constexpr int64_t kKeysOfHistogram = kSelectChunk;  // per block
+  static constexpr int kKeysOfThread = 1;                    // when writing indices
 };
 template <>
 struct Plan<2> {
   static constexpr int kWidth = 4, kBins = 2048, kDigits = 3;
-  static constexpr Digit kDigit[kDigits] = {{21, 11}, {10, 11}, {0, 10}};  // of 10 bits, the upper half of the bins stays empty
+  static constexpr Digit kDigit[kDigits] = {{21, 11}, {10, 11}, {0, 10}};  // the 10-bit digit uses half of the bins
   static constexpr int64_t kKeysOfHistogram = 16384;
   static constexpr int kKeysOfThread = 8;
 };
 
-// What is known after a digit.
+// Selection state after each digit.
 struct Selected {
-  uint32_t prefix;  // the digits of the k-th largest key so far; in the end the threshold
-  uint32_t left;    // how many of the keys with this prefix belong to the k largest, at least one
+  uint32_t prefix;  // leading digits of the k-th largest key; finally the threshold
+  uint32_t left;    // number of keys with this prefix among the k largest, at least one
 };
 
-// Exclusive prefix sum over the threads of a block, and the sum of all. One barrier; `of_warps` must not be used again before another.
+// Exclusive prefix sum over a block, with the total in `all`. Contains one barrier. Reusing `of_warps` requires another.
 __device__ uint64_t scan_of_block(uint64_t value, uint64_t (&of_warps)[kWarps], uint64_t& all) {
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
   uint64_t sum = value;
@@ -74,7 +72,7 @@ __device__ uint64_t scan_of_block(uint64_t value, uint64_t (&of_warps)[kWarps], 
     if (lane >= step) sum += below;
   }
   if (lane == device::kWarp - 1) of_warps[warp] = sum;
-  __syncthreads();  // every warp's sum is there
+  __syncthreads();  // all warp sums are ready
   uint64_t before = 0;
   all = 0;
 #pragma unroll
@@ -85,7 +83,7 @@ __device__ uint64_t scan_of_block(uint64_t value, uint64_t (&of_warps)[kWarps], 
   return before + sum - value;
 }
 
-// The keys of words[0] ..; moved, not computed with.
+// Extracts the keys from the bits of `words`, without floating-point arithmetic.
 template <int kWidth>
 __device__ void keys_of(const Pack<kWidth>& words, uint32_t mask, uint32_t (&key)[kWidth]) {
 #pragma unroll
@@ -106,7 +104,7 @@ __global__ void __launch_bounds__(kBlock)
   const int64_t first = blockIdx.x * kUnits, end = min(first + kUnits, units_of<kWidth>(a.count));
 #pragma unroll 1
   for (int64_t unit = first + threadIdx.x; unit < end; unit += kBlock) {
-    uint32_t key[kWidth];  // those behind the last are 0: no key is smaller and no index lower, so to count them changes nothing
+    uint32_t key[kWidth];  // padding keys are 0 and lose every tie, so counting them is harmless
     keys_of(load_unit<kWidth>(reinterpret_cast<const float*>(a.words), unit, a.count), a.mask, key);
 #pragma unroll
     for (int c = 0; c < kWidth; ++c)
@@ -120,8 +118,8 @@ __global__ void __launch_bounds__(kBlock)
   }
 }
 
-// The digit of the k-th largest key, by one block. Thread t has bins from the top: it looks for the one that the last of the keys still
-// wanted falls into.
+// Finds the next digit of the k-th largest key with one block. Threads search the bins in descending order for the one that contains the
+// last key still needed.
 template <int kBins>
 __global__ void __launch_bounds__(kBlock)
     select_digit_kernel(int bits, bool is_first, uint32_t k, const uint32_t* histogram, Selected* selected) {
@@ -131,7 +129,7 @@ __global__ void __launch_bounds__(kBlock)
   uint64_t mine = 0, all;
 #pragma unroll
   for (int b = 0; b < kBins / kBlock; ++b) mine += histogram[top - b];
-  uint64_t before = scan_of_block(mine, of_warps, all);  // its barrier: everybody has read `selected`
+  uint64_t before = scan_of_block(mine, of_warps, all);  // its barrier ensures that all threads have read `selected`
 #pragma unroll
   for (int b = 0; b < kBins / kBlock; ++b) {
     const uint64_t up_to = before + histogram[top - b];
@@ -140,15 +138,15 @@ __global__ void __launch_bounds__(kBlock)
   }
 }
 
-// Two counts in one: larger keys in the low half, equal ones in the high half; sums stay below 2^31 each.
+// Packs two counts: larger keys in the low half and equal keys in the high half. Each sum stays below 2^31.
 __device__ uint64_t compared(uint32_t key, uint32_t threshold) { return key > threshold ? 1u : key == threshold ? uint64_t{1} << 32 : 0u; }
 
-// How many of the keys counted in `before` belong to the k largest: the larger ones, and of the equal ones the first `left`.
+// Number of selected keys among those counted in `before`: all larger keys and the first `left` equal keys.
 __device__ uint32_t selected_of(uint64_t before, uint32_t left) {
   return static_cast<uint32_t>(before) + min(static_cast<uint32_t>(before >> 32), left);
 }
 
-// A block a chunk but the last, which may be short and which nobody follows.
+// One block per chunk. The last chunk, which may be short, is skipped because no offset depends on it.
 template <int kWidth>
 __global__ void __launch_bounds__(kBlock) select_count_kernel(RadixSelect a, const Selected* selected, uint64_t* counts) {
   __shared__ uint64_t of_warps[kWarps];
@@ -166,9 +164,9 @@ __global__ void __launch_bounds__(kBlock) select_count_kernel(RadixSelect a, con
   if (threadIdx.x == 0) counts[blockIdx.x + 1] = all;
 }
 
-// counts [chunks], of which the first is 0 and chunk c + 1 has what chunk c counted, become their prefix sums, by one block.
+// In-place prefix sum of counts [chunks] with one block. On entry counts[0] is 0 and counts[c + 1] is the count of chunk c.
 __global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, uint64_t* counts) {
-  __shared__ uint64_t of_warps[2][kWarps];  // by turns, so that one barrier a tile is enough
+  __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each tile needs one barrier
   uint64_t before = 0;
   int turn = 0;
   int64_t tile = 0;
@@ -189,7 +187,7 @@ template <int version>
 __global__ void __launch_bounds__(kBlock) select_indices_kernel(RadixSelect a, const Selected* selected, const uint64_t* counts) {
   using Of = Plan<version>;
   constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysOfThread;
-  __shared__ uint64_t of_warps[2][kWarps];  // by turns, so that one barrier a row is enough
+  __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each row needs one barrier
   const uint32_t threshold = selected->prefix, left = selected->left;
   uint64_t before = counts[blockIdx.x];
 #pragma unroll 1
@@ -255,7 +253,7 @@ __global__ void __launch_bounds__(kBlock) random_k_numbers_kernel(int64_t quads,
   reinterpret_cast<uint4*>(numbers)[quad] = {block.a, block.b, block.c, block.d};
 }
 
-// The numbers are the last of the scratch memory, so that a store behind them would be found.
+// The random keys are at the end of the workspace, so that an overrun is detected.
 template <int version>
 void random_k(const RandomK& a, void* workspace, device::Stream stream) {
   const int64_t count = a.problem.count, quads = ceil_div(count, 4);
@@ -267,7 +265,7 @@ void random_k(const RandomK& a, void* workspace, device::Stream stream) {
 
 static_assert(kMaskChunk == kBlock * device::kWarp, "a word for every thread");
 
-// A warp has 32 coordinates of its 1024 at a time; lane r keeps the ballot of the r-th time.
+// A warp processes its 1024 coordinates 32 at a time. Lane r keeps the ballot of iteration r.
 __global__ void __launch_bounds__(kBlock) significant_mask_kernel(Significant<float> a, uint32_t* mask, uint64_t* counts) {
   __shared__ uint64_t of_warps[kWarps];
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warp = static_cast<int>(threadIdx.x) / device::kWarp;
@@ -301,7 +299,7 @@ __global__ void __launch_bounds__(kBlock) gather_kernel(int64_t k, const int32_t
   const int64_t j = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (j >= k) return;
   const float value = x[indices[j]];
-  values[j] = factor == 1 ? value : factor * value;  // a product would make a NaN of a device out of a worker's
+  values[j] = factor == 1 ? value : factor * value;  // multiplying would change the bits of a NaN
 }
 
 __global__ void __launch_bounds__(kBlock) take_kernel(int64_t k, const int32_t* indices, float* x, float* values) {

@@ -1,14 +1,14 @@
-// TernGrad: a worker's scale, and messages with the one agreed on.
+// TernGrad: computes a worker's scale and encodes with the shared scale.
 //
-// v1 coordinate_per_thread  a warp has a group of 32 codes, and its two ballots are the group's words. Any problem; a Philox block for
-//                           every coordinate
-// v2 four_at_once           four neighbouring coordinates a thread: one 16-byte access and one Philox block. x 16-byte aligned
+// v1 coordinate_per_thread  A warp covers a group of 32 codes, and its two ballots are the group's words. Any problem. One Philox block per
+//                           coordinate.
+// v2 four_at_once           Four adjacent coordinates per thread share one access and one Philox block. x must be 16-byte aligned.
 //
-// Idea       deviations from the first coordinate, whose sum and squares give the variance in one pass over x
-// Mapping    scale: a block a chunk of 2048, a thread one or four lanes of bits.h; then one block for all chunks. Encode: 256 threads a
-//            block
-// Traffic    the compulsory bytes, and 16 a chunk for the scale
-// Numerics   ternary.h and bits.h, to the bit
+// Idea       Sums deviations from the first coordinate and their squares, which gives the variance in one pass over x.
+// Mapping    Scale: one block per chunk of 2048, with one or four bits.h lanes per thread, then one block over all chunks. Encoding: 256
+//            threads per block.
+// Traffic    Compulsory, plus 16 bytes per chunk for the scale.
+// Numerics   Bit-exact as specified in ternary.h and bits.h.
 #include "kernels/device/cuda_check.h"
 #include "kernels/quantize/bits.cuh"
 #include "kernels/quantize/ternary.h"
@@ -18,7 +18,7 @@ namespace {
 
 constexpr int kBlock = 256;
 
-// partials [2][chunks]: with clipping the sums of deviations and of their squares, without the largest magnitudes.
+// partials [2][chunks] gets the sums of deviations and of their squares if clipping, and the largest magnitudes otherwise.
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {
   __shared__ double of_warps[2][kWarpsOfBlock];
@@ -27,7 +27,7 @@ __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t
   double sum_or_largest[kWidth] = {}, squares[kWidth] = {};
 #pragma unroll 1
   for (int64_t unit = begin / kWidth + threadIdx.x; unit < units_of<kWidth>(end); unit += kLanes / kWidth) {
-    const Pack<kWidth> v = load_unit<kWidth>(x, unit, count, first);  // no coordinate, no deviation
+    const Pack<kWidth> v = load_unit<kWidth>(x, unit, count, first);  // padding has zero deviation
 #pragma unroll
     for (int c = 0; c < kWidth; ++c) {
       const double deviation = double(v.of[c]) - double(first);

@@ -1,11 +1,11 @@
-// The update of the flat vector, one launch for all tensors: the operations of sgd.h in its order, equal to the reference to the bit.
+// Optimiser step for all tensors in one launch. Follows the order of operations in sgd.h and is bit-identical to the reference.
 //
-// v1 search  thread = element of the flat vector, gaps included. Each finds its tensor by bisection of the ranges, which fit into the
-//            first-level cache, instead of one launch a tensor. Compulsory bytes, 4 an access. Any layout
-// v2 chunks  a block is a chunk of at most 1,024 elements of one tensor and the gap behind it; 256 threads of four elements. Its tensor is
-//            one read for all of them (64 bytes of table a block, 0.3 % of a full one), and a tensor starts at a multiple of 64 bytes, so
-//            every access but those beside a gap is 16 bytes. Vectors at multiples of 16 bytes. A tensor of a few elements costs a
-//            block: on a network of many tiny tensors most blocks are nearly empty, but few against those of the large ones
+// v1 search  One thread per element of the flat vector, gaps included. Each finds its tensor by binary search in the ranges, which fit into
+//            L1. Compulsory traffic with 4-byte accesses. Any layout.
+// v2 chunks  A block of 256 threads handles up to 1,024 elements of one tensor and the gap after it. It looks up its tensor once (64 bytes,
+//            0.3 % of a full block's traffic). Tensors start at multiples of 64 bytes, so all accesses are 16 bytes except next to a gap.
+//            Vectors must be 16-byte aligned. Each tiny tensor costs a nearly empty block, but such blocks are few compared with those of
+//            large tensors.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/pack.cuh"
 #include "kernels/sgd/sgd.h"
@@ -50,7 +50,7 @@ struct Factors {
   bool uses_momentum, is_nesterov;
 };
 
-// Elements i .. i + N - 1, all of the tensor `range`: load, step, store.
+// Updates elements i .. i + N - 1, which all belong to the tensor `range`.
 template <int N>
 __device__ void step(const Step& a, const Range& range, const Factors& f, int64_t i) {
   Pack<N> x = device::load<N>(a.x + i);
@@ -105,9 +105,9 @@ __global__ void sgd_step_v2_kernel(Step a, AdamFactors<float> adam) {
     return;
   }
   const int64_t gap = max(i, range.end);
-  __builtin_assume(gap < i + 4);  // or the quad were whole: the loop over it need not ask before the first turn
+  __builtin_assume(gap < i + 4);  // the quad is partial; removes the loop's entry check
 #pragma unroll 1
-  for (int64_t element = gap; element < i + 4; ++element) a.x_out[element] = 0;  // a gap is only written
+  for (int64_t element = gap; element < i + 4; ++element) a.x_out[element] = 0;  // gaps are written but never read
 #pragma unroll 1
   for (int64_t element = i; element < range.end; ++element) step<1>(a, range, factors, element);
 }

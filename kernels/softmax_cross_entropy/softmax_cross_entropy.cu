@@ -1,17 +1,15 @@
-// Softmax and cross-entropy: the reference's walks over a row, for the largest logit, the sum of exponentials, and the gradient.
+// Softmax and cross-entropy. Like the reference, makes three passes over a row: maximum, sum of exponentials, gradient.
 //
-// v1 thread_per_sample  thread = sample. The row three times, the second and third time from the cache; lanes read a row apart, 4 bytes
-//                       of a 32-byte sector. Loses to v2 everywhere but at two or three classes
-// v2 warp_per_sample    the lanes of a warp take neighbouring classes and meet by shuffles: no shared memory, no barrier, and a row of 32
-//                       logits is one access. With ten classes two thirds of the lanes idle, which at a few hundred logits costs
-//                       nothing
-// v3 row_in_registers   a lane loads its classes once, 16 bytes at a time, and keeps them, up to eight quads: compulsory bytes. Classes a
-//                       multiple of 4 and at most 1,024, logits and dlogits at multiples of 16 bytes: the 100 and 1,000 classes of
-//                       CIFAR-100 and ImageNet
+// v1 thread_per_sample  Reads the row three times, twice from cache. Lanes are a row apart and use 4 bytes of each 32-byte sector. Loses to
+//                       v2 except with two or three classes.
+// v2 warp_per_sample    Lanes take adjacent classes and reduce with shuffles, without shared memory or barriers. 32 logits are one access.
+//                       Ten classes leave two thirds of the lanes idle, which is negligible for a few hundred logits.
+// v3 row_in_registers   A lane loads up to eight quads once and keeps them in registers, so traffic is minimal. Needs 16-byte aligned
+//                       logits and dlogits, and a multiple of 4 classes up to 1,024, as in CIFAR-100 (100) and ImageNet (1,000).
 //
-// Numerics   float: each lane's classes in order, in v3 by fours, then the lanes pairwise
-// Totals     over the samples: per-sample results are few, so one block adds them up in double, and the order is fixed without a second
-//            level. At 10,000 samples some 40 rounds of loads
+// Numerics   Float. Each lane sums its classes in order (v3: four at a time), then lanes are added pairwise.
+// Totals     One block adds the per-sample results in double, which fixes the order without a second level. 10,000 samples take about 40
+//            rounds of loads.
 #include "kernels/device/cuda_check.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
@@ -20,14 +18,14 @@ namespace {
 
 using device::kWarp;
 
-// e^difference for difference = logit - largest <= 0. One instruction after a product: its relative error, 2^-22 and half an
-// ulp of the product per unit of the exponent, is of the size of what rounding the difference cost.
+// e^difference for difference = logit - largest <= 0, with one multiplication and one exp2. The relative error is 2^-22 plus half an ulp of
+// the product per unit of the exponent, comparable to that of rounding the difference.
 __device__ float exponential(float difference) { return exp2f(difference * 1.44269504f); }  // log2(e)
 
-// log(sum) + largest - own. sum is in [1, classes], or NaN; the logarithm is within 2^-22 of itself or of 1.
+// log(sum) + largest - own. sum is in [1, classes] or NaN. The logarithm's relative or absolute error is within 2^-22.
 __device__ float loss_of(float sum, float largest, float own) { return __log2f(sum) * 0.693147181f + (largest - own); }  // ln(2)
 
-// The label's place in the row; nothing is read by a label that is none.
+// The label's position in the row. An invalid label is never used as an index.
 struct Own {
   __device__ Own(const int32_t* labels, int64_t sample, int classes, const float* row)
       : label(labels[sample]), is_label(static_cast<unsigned>(label) < static_cast<unsigned>(classes)), logit(is_label ? row[label] : NAN) {
@@ -37,13 +35,13 @@ struct Own {
   float logit;
 };
 
-// How many places class c takes before the label: none or one, the lowest class wins a tie. With a NaN all five.
+// Returns 1 if class c ranks ahead of the label, else 0. The lower class wins a tie. A NaN counts as 5, which fails top-5.
 __device__ int places(const Own& own, int c, float logit) {
   if (isnan(logit) || isnan(own.logit)) return kTop;
   return (c < own.label ? logit >= own.logit : logit > own.logit) ? 1 : 0;
 }
 
-// Over kLanes lanes by pairwise exchange, so that every lane ends with the same bits.
+// Butterfly reduction over kLanes lanes, so that every lane gets the same bits.
 template <int kLanes>
 __device__ float maximum_of_lanes(float value) {
   for (int other = kLanes / 2; other > 0; other /= 2) value = fmaxf(value, __shfl_xor_sync(0xffffffff, value, other));
@@ -55,11 +53,11 @@ __device__ T sum_of_lanes(T value) {
   return value;
 }
 
-// A row of logits, read in every walk, and kLanes threads that share its classes. Loops over them are not unrolled: ten classes
-// are few turns, and a thousand are v3's.
+// A row of logits shared by kLanes threads and reread in every pass. Loops are not unrolled: ten classes need few iterations, and v3
+// handles large rows.
 template <int version>
 struct Row {
-  static constexpr int kLanes = version == 1 ? 1 : kWarp, kRows = version == 1 ? 128 : 4;  // threads of a row, rows of a block
+  static constexpr int kLanes = version == 1 ? 1 : kWarp, kRows = version == 1 ? 128 : 4;  // threads per row, rows per block
   __device__ Row(const float* row, int count) : logits(row), classes(count) { __builtin_assume(classes > 0); }
 
   template <class Visit>
@@ -91,8 +89,8 @@ struct Row {
   int classes;
 };
 
-// In registers: quad 32 k + lane of the row is register k of the lane. Places behind the row hold minus infinity, which adds nothing.
-// All loops are unrolled, or the array would be memory.
+// A row in registers. A lane's quad[k] is quad 32 k + lane of the row. Padding is minus infinity, which contributes nothing. All loops are
+// unrolled to keep the array out of local memory.
 template <>
 struct Row<3> {
   static constexpr int kLanes = kWarp, kRows = 4, kQuads = kMostClassesInRegisters / 4 / kWarp;
@@ -101,7 +99,7 @@ struct Row<3> {
 #pragma unroll
     for (int k = 0; k < kQuads; ++k) quad[k] = has(k) ? row[place(k)] : float4{-INFINITY, -INFINITY, -INFINITY, -INFINITY};
   }
-  __device__ int place(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }  // in the row, of quad[k]
+  __device__ int place(int k) const { return k * kWarp + static_cast<int>(threadIdx.x); }  // index of quad[k] in the row
   __device__ bool has(int k) const { return place(k) < quads; }
 
   __device__ float maximum() const {
@@ -150,12 +148,12 @@ __device__ int64_t sample_of_thread() {
 template <int version>
 __global__ void loss_and_gradient_kernel(LossAndGradient a) {
   const int64_t sample = sample_of_thread<version>();
-  if (sample >= a.n) return;  // with all threads of the row
+  if (sample >= a.n) return;  // uniform across the row's threads
   const int classes = static_cast<int>(a.classes);
   const float* const logits = a.logits + sample * classes;
   const Own own(a.labels, sample, classes, logits);
   const Row<version> row(logits, classes);
-  const float largest = row.maximum();  // and from here on dlogits may overwrite the label's logit
+  const float largest = row.maximum();  // after this, dlogits may overwrite the label's logit
   const float sum = row.sum_of_exponentials(largest);
   const double of_sample = (a.weights ? static_cast<double>(a.weights[sample]) : 1.0) / a.normaliser;
   const float weight = own.is_label ? static_cast<float>(of_sample) : NAN, scale = weight / sum;
@@ -164,7 +162,7 @@ __global__ void loss_and_gradient_kernel(LossAndGradient a) {
   if (threadIdx.x == 0) a.losses[sample] = loss_of(sum, largest, own.logit);
 }
 
-// ahead [n]: classes before the label.
+// ahead [n] gets the number of classes that rank ahead of the label.
 template <int version>
 __global__ void evaluate_kernel(Evaluate a, float* losses, int32_t* ahead) {
   const int64_t sample = sample_of_thread<version>();
@@ -180,13 +178,13 @@ __global__ void evaluate_kernel(Evaluate a, float* losses, int32_t* ahead) {
   ahead[sample] = before;
 }
 
-constexpr int kBlock = 256, kWarps = kBlock / kWarp;  // of the block that adds up the samples
+constexpr int kBlock = 256, kWarps = kBlock / kWarp;  // for the block that sums over samples
 
-// The block's sum; `of_warps` has room for one number a warp and is used for nothing else.
+// Sums over the block. `of_warps` has one element per warp and must not be reused.
 __device__ double block_sum(double value, double (&of_warps)[kWarps]) {
   for (int other = kWarp / 2; other > 0; other /= 2) value += __shfl_down_sync(0xffffffff, value, other);
   if (threadIdx.x % kWarp == 0) of_warps[threadIdx.x / kWarp] = value;
-  __syncthreads();  // the sums of all warps are there
+  __syncthreads();  // all warp sums are ready
   double sum = of_warps[0];
   for (int warp = 1; warp < kWarps; ++warp) sum += of_warps[warp];
   return sum;

@@ -1,12 +1,11 @@
-// The distance of two vectors, a sum per block and then the sum of those.
+// Squared distance between two vectors, as a two-level reduction.
 //
-// Idea       blocks do not wait for each other: each leaves the sum of its elements, and a second kernel of one block adds these up
-// Mapping    256 threads; thread t of the grid adds elements t, t + grid, ...; a block's threads are added by shuffles, its warps
-//            through shared memory; the second kernel does the same with the blocks' sums
-// Traffic    the compulsory bytes, and 16 bytes a block for its sum
-// Numerics   differences, squares and sums in double; the order depends on count alone. Relative error at most
-//            (terms of a thread + 30) * 2^-53
-// Limits     any count >= 1. 4-byte accesses: it runs once an evaluation and worker, so there is no second version
+// Idea       Each block writes a partial sum without waiting for the others. A second, single-block kernel adds them.
+// Mapping    Grid-stride loop with 256 threads per block. Both kernels reduce warps with shuffles and blocks through shared memory.
+// Traffic    Compulsory, plus 16 bytes per block for its sum.
+// Numerics   All arithmetic is in double, in an order that depends only on count. The relative error is at most (terms per thread + 30) *
+//            2^-53.
+// Limits     Any count >= 1, with 4-byte accesses. It runs once per evaluation and worker, so one version is enough.
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/reduce.cuh"
 #include "kernels/squared_distance/squared_distance.h"

@@ -1,5 +1,4 @@
-// Device memory for the tests of CUDA versions: outputs full of NaN between guards, inputs that must not change. Included
-// by tests only.
+// Device arrays for CUDA tests: NaN-filled outputs between guards, and inputs that are checked for modification.
 #pragma once
 
 #include "kernels/device/choice.h"
@@ -9,17 +8,17 @@
 
 namespace skewbench::test_arrays {
 
-/// A test that needs a device: skips with the reason where there is none. First line of its body.
+/// Skips the test, with the reason, if there is no device. Use it as the first line of the test body.
 #define NEEDS_DEVICE() \
   if (const std::string reason_ = ::skewbench::device::why_unusable(); !reason_.empty()) GTEST_SKIP() << reason_
 
-/// An array on the device between two guards of kGuard elements; `shift` moves it that many elements off its 256-byte
-/// alignment. As an output it starts as poison, as an input with the given values.
+/// A device array between two guards of kGuard elements. `shift` offsets it from 256-byte alignment by that many elements. An output starts
+/// filled with poison, and an input with the given values.
 template <class T>
 class DeviceArray {
  public:
   explicit DeviceArray(int64_t size, int64_t shift = 0) : DeviceArray(size, shift, T(113)) {}
-  /// Other guards than an output's: a kernel that copies one element too many changes the output's.
+  /// Inputs use a different guard value, so a kernel that copies one element too many corrupts the output's guard.
   explicit DeviceArray(std::span<const T> values, int64_t shift = 0) : DeviceArray(std::ssize(values), shift, T(97)) {
     given_.assign(values.begin(), values.end());
     device::copy_to_device(data(), values.data(), size_ * static_cast<int64_t>(sizeof(T)), nullptr);
@@ -35,7 +34,7 @@ class DeviceArray {
     return {all.begin() + begin_, all.begin() + begin_ + size_};
   }
 
-  /// The guards are as they were and, for an input, so are its values.
+  /// Checks that the guards and, for an input, the values are unchanged.
   ::testing::AssertionResult intact() const {
     const std::vector<T> all = everything();
     for (int64_t i = 0; i < std::ssize(all); ++i) {
@@ -78,11 +77,11 @@ class DeviceArray {
   std::vector<T> given_;
 };
 
-/// INSTANTIATE_TEST_SUITE_P(Versions, <Suite>, ::testing::ValuesIn(<direction>_versions()), version_name): a test a version.
+/// Name generator for INSTANTIATE_TEST_SUITE_P over an operation's versions.
 inline constexpr auto version_name = [](const auto& info) { return fmt::format("v{}_{}", info.param.number, info.param.idea); };
 
-/// An input that fills an allocation of its own, so that reading one element before or behind it is found by the checks of
-/// kernels/cuda_on_cpu (and by compute-sanitizer), where the guards of DeviceArray would be read in silence.
+/// An input that exactly fills its allocation, so that kernels/cuda_on_cpu and compute-sanitizer detect out-of-bounds reads. Reads of a
+/// DeviceArray's guards go unnoticed.
 template <class T>
 class ExactInput {
  public:
@@ -103,8 +102,8 @@ class ExactInput {
   device::Array<T> memory_;
 };
 
-/// Grids that stride have at most so many blocks while it lives: loops over the grid then take several turns for small
-/// arrays. Unrolled ones need more than twice as many as nvcc unrolls (4, as a rule) to run their whole code.
+/// Limits grid-stride launches to `blocks` within its scope, so that small arrays need several iterations. Covering all code of an unrolled
+/// loop takes more than twice the unroll factor (usually 4).
 class FewBlocks {
  public:
   explicit FewBlocks(int64_t blocks) : before_(device::most_striding_blocks) { device::most_striding_blocks = blocks; }
@@ -116,7 +115,7 @@ class FewBlocks {
   int64_t before_;
 };
 
-/// Launches a version with scratch memory of exactly the bytes it asks for, full of NaN, and waits for it.
+/// Runs a version synchronously, with a NaN-filled workspace of exactly the requested size.
 template <class Version, class Arguments>
 void run_version(const Version& version, const char* operation, const Arguments& arguments) {
   device::require_taken(version, operation, arguments);

@@ -1,5 +1,4 @@
-// What the tests of group_norm, batch_norm and evo_norm share: numbers in double and back, and the arrays of a call on the device.
-// Included by tests only.
+// Helpers for the group_norm, batch_norm and evo_norm tests: float/double conversion and device arrays.
 #pragma once
 
 #include <algorithm>
@@ -22,20 +21,20 @@ inline Floats to_float(const Doubles& values) {
   return result;
 }
 
-/// Whether an output is all poison still.
+/// Whether an output still contains only poison.
 inline bool is_untouched(std::span<const float> output) {
   return std::all_of(output.begin(), output.end(), [](float value) { return std::isnan(value); });
 }
 
-/// For an output over an input.
+/// Reuses an input as the output of an in-place call.
 inline float* over(const float* input) { return const_cast<float*>(input); }
 
-/// The arrays of a call, made where its arguments are written down and found again by their addresses.
+/// Owns the device arrays of a call. They are created inline in the argument list and looked up by address.
 class OnDevice {
  public:
   const float* in(std::span<const float> values) { return arrays_.emplace_back(values).data(); }
   float* out(int64_t size) { return arrays_.emplace_back(size).data(); }
-  /// An input that fills its allocation: reading behind it is found.
+  /// An input without guards, so that out-of-bounds reads are detected.
   const float* exact(std::span<const float> values) { return exact_.emplace_back(values).data(); }
 
   std::vector<float> get(const float* data) const {

@@ -1,5 +1,5 @@
-// Arrays for the tests of compute operations: outputs between guards and full of NaN, inputs with known properties,
-// comparison with a bound per element, and central differences. Included by tests only.
+// Helpers for kernel tests: guarded NaN-filled outputs, inputs with known properties, per-element error bounds, and gradient checks by
+// central differences.
 #pragma once
 
 #include "kernels/base/aligned.h"
@@ -19,14 +19,14 @@
 
 namespace skewbench::test_arrays {
 
-/// How many cases of a drawn matrix a test runs: all of them in `make test-full`, which sets SKEWBENCH_TEST_FULL, otherwise
-/// the first `sample`. Case i is drawn by its index alone, so the sample is part of the whole.
+/// Number of random cases to run: `whole` under `make test-full`, which sets SKEWBENCH_TEST_FULL, and otherwise `sample`. Case i depends
+/// only on its index, so the sample is a prefix of the full set.
 inline int64_t drawn_cases(int64_t sample, int64_t whole) {
   const char* full = std::getenv("SKEWBENCH_TEST_FULL");
   return full && *full ? whole : sample;
 }
 
-/// The numbers of drawn case i.
+/// Random numbers for case i.
 class Draw {
  public:
   explicit Draw(int64_t i) : random_(2111, 0, static_cast<uint32_t>(i), Purpose::probe) {}
@@ -36,8 +36,8 @@ class Draw {
   Random random_;
 };
 
-/// An output array: every element starts as poison (NaN; 0xEE for bytes), and guard elements stand before and behind.
-/// `shift` moves the array that many elements off its cache-line alignment.
+/// An output array filled with poison, with guard elements on both sides. `shift` offsets it from cache-line alignment by that many
+/// elements.
 template <class T>
 class Guarded {
  public:
@@ -64,7 +64,7 @@ class Guarded {
   AlignedVector<T> memory_;
 };
 
-/// Standard normal numbers; `stream` tells arrays apart.
+/// Standard normal values. Each `stream` gives a different array.
 template <class T>
 AlignedVector<T> normals(int64_t size, uint32_t stream) {
   AlignedVector<T> values(static_cast<std::size_t>(size));
@@ -91,8 +91,8 @@ AlignedVector<T> magnitudes(const AlignedVector<T>& values) {
 }
 
 /// Passes iff |got[i] - want[i]| <= factor * epsilon(float) * magnitude[i] for all i, NaN failing. With magnitude = the sum of
-/// the absolute terms, factor 4 is some ten times the expected error: rounding every partial sum of L terms of random
-/// sign costs about epsilon/2 * sqrt(L/2) of a typical partial sum, itself about magnitude / sqrt(L).
+/// the absolute terms, factor 4 is about ten times the expected error. Summing L terms of random sign has a rounding error of about
+/// epsilon/2 * sqrt(L/2) times a typical partial sum, which is about magnitude / sqrt(L).
 inline ::testing::AssertionResult within(std::span<const float> got, std::span<const float> want, std::span<const float> magnitude,
                                          double factor = 4) {
   if (got.size() != want.size() || got.size() != magnitude.size()) return ::testing::AssertionFailure() << "lengths differ";
@@ -110,7 +110,7 @@ inline ::testing::AssertionResult same_bits(std::span<const float> got, std::spa
   return (result.ok ? ::testing::AssertionSuccess() : ::testing::AssertionFailure()) << result.summary;
 }
 
-/// Bits, but -0 equals 0: the sign of a zero sum depends on the order of summation.
+/// Like same_bits(), but -0 equals 0, because the sign of a zero sum depends on the summation order.
 inline ::testing::AssertionResult same_numbers(std::span<const float> got, std::span<const float> want) {
   const Comparison result = compare(got, want, 0, 0);
   return (result.ok ? ::testing::AssertionSuccess() : ::testing::AssertionFailure()) << result.summary;
@@ -143,7 +143,7 @@ double dot(const AlignedVector<T>& a, const AlignedVector<T>& b) {
   return sum;
 }
 
-/// The sentence of the Error that call() throws.
+/// Returns the message of the Error that call() throws.
 template <class Call>
 std::string refusal(Call call) {
   try {
