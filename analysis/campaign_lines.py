@@ -80,11 +80,12 @@ def read(path=PATH):
         try:
             if next(reader, COLUMNS) != COLUMNS:
                 raise ValueError("it is not the header of a campaign's runs")
-            for fields in filter(None, reader):
+            for fields in (row for row in reader if row and row != COLUMNS):  # joined files repeat the header
                 if len(fields) != len(COLUMNS):
                     raise ValueError(f"it has {len(fields)} of {len(COLUMNS)} columns")
                 lines.append(dict(zip(COLUMNS, fields)))
                 run_of(lines[-1])
+                float(lines[-1]["core_seconds"])
         except (ValueError, csv.Error) as error:
             raise sweep_file.SweepError(f"line {reader.line_num} of {sweep_file.relative(path)} is damaged: {error}") from None
     return lines
@@ -166,9 +167,10 @@ def run_of(line, path=PATH):
             for key, (_, whose) in results_file.COLUMNS.items()}
     recorded = {key: numbers(text)[:, None] for key, text in (part.split("=") for part in line["recorded"].split(";"))}
     words = shlex.split(line["options"]) if "'" in line["options"] else line["options"].split()  # shlex is slow
-    config = renamed(dict(word.split("=", 1) for word in words))
-    if not config.get("workers", "").isdigit():
-        raise ValueError("its options lack the number of workers")
+    config = renamed(dict(word.partition("=")[::2] for word in words))
+    # A line ends with the number of workers, so a truncated line could pass for another case.
+    if f"n{config.get('workers')}" not in line["case"].split("/") or not {"dataset", "model", "norm", "algorithm", "epochs"} <= set(config):
+        raise ValueError("its options are incomplete")
     run = LineRun(
         path=Path(path), state="complete", case=line["case"], verdict=line["verdict"], reason="", started=line["started"], ended="",
         host="", pid=0, pid_space="", config=config, topology={}, rows=rows, recorded=recorded,

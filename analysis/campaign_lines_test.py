@@ -56,6 +56,16 @@ class LinesTest(ExampleRuns):
         with self.assertRaisesRegex(sweep_file.SweepError, "line 14 of .* is damaged"):
             campaign_lines.read(self.path)
 
+    def test_joined_files_are_read_and_incomplete_lines_are_rejected(self):
+        line = campaign_lines.line_of(self.run_of([[0.1] * 16], {"workers": 16}))
+        campaign_lines.append(self.path, line)
+        self.path.write_text(2 * self.path.read_text())
+        self.assertEqual(campaign_lines.read(self.path), [line, line])
+        for damage in ({"core_seconds": ""}, {"options": line["options"][:-1]}, {"options": "workers=16"}):
+            self.path.unlink()
+            campaign_lines.append(self.path, line | damage)
+            self.assertRaisesRegex(sweep_file.SweepError, "line 2 of .* is damaged", campaign_lines.read, self.path)
+
     def test_a_line_replaces_an_outdated_result_but_not_a_current_one(self):
         self.add(self.run_of(build="older"))
         for more, accuracy in (({"build": "older"}, 40), ({}, 90)):

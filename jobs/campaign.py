@@ -31,6 +31,7 @@ class Control:
 
     def __init__(self, hours):
         self.deadline, self.signal, self.failures, self.display = time.monotonic() + 3600 * hours, 0, 0, sweep.Display()
+        self.paused = False
 
     def must_stop(self):
         return self.signal or time.monotonic() >= self.deadline
@@ -42,6 +43,12 @@ class Control:
     def say(self, text):
         self.display.keep(*textwrap.wrap(sweep_file.relative(text), layout.WIDTH, subsequent_indent="  ", break_on_hyphens=False,
                                          break_long_words=False))
+
+    def report_pause(self):
+        """Prints a line when a pause begins or ends."""
+        if self.paused != (paused := idle.is_paused()):
+            self.paused = paused
+            self.say("paused for a benchmark or tests" if paused else "resumed")
 
     def fail(self, text):
         self.failures += 1
@@ -86,7 +93,8 @@ class QueueTuner(tune.Tuner):
         super().choose(owner, choice)
         for trial in self.trials:
             trial.remove(trial.folder)
-        self.campaign.control.say(f"tuned  {owner}: {self.file.tuned().get(owner)}")
+        case, = self.file.cases([(choice, self.file.tune)])
+        self.campaign.control.say(campaign_report.status_line("tuned", case.config, f"lr {self.file.tuned()[owner]:g}"))
 
 
 class Campaign:
@@ -103,7 +111,7 @@ class Campaign:
         self.cores, self.running = launch.cores(), {}  # {task: its cores}
         self.seen, self.too_long, self.skipped, self.for_slurm = set(), set(), set(), []
         self.in_slurm = {stem for folder in RESULTS.glob("*") for stem in case_state.slurm_queue(folder) or ()}
-        self.pool, self.paused = futures.ThreadPoolExecutor(self.cores), False
+        self.pool = futures.ThreadPoolExecutor(self.cores)
         self.parts = list(self.read_parts(options.items.replace(",", " ").split(), options.set))
 
     def read_parts(self, items, overrides):
@@ -148,8 +156,8 @@ class Campaign:
         if self.cluster or run.case.stem in self.in_slurm or not (begun or self.fits(case, cores)):
             raise tune.Interrupted
         if (seconds := self.ledger.estimate(case.config)) > 60 or begun:
-            cost = "" if math.isnan(seconds) else f", about {seconds / 3600:.2f} core-hours"
-            self.control.say(f"{'continuing' if begun else 'starting'} {run.label}{cost}")
+            cost = "" if math.isnan(seconds) else f"~{math.ceil(seconds / 60)} core-min"
+            self.control.say(campaign_report.status_line("resuming" if begun else "starting", case.config, cost))
         run.execute(cores, self.is_long(case) or run.checkpoint(run.tracked), self.queue["checkpoint-minutes"], self.control)
 
     def record(self, run, case, cores):
@@ -159,7 +167,7 @@ class Campaign:
         run.remove(run.tracked)
         self.ledger.add(case.text, case.config, line)
         verdict = line["verdict"] if all(self.ledger.repeats(case.text)) else "DIFFERENT DIGITS"
-        self.control.say(f"{verdict} {sweep.duration(float(line['core_seconds']))}  {run.case.stem}")
+        self.control.say(campaign_report.status_line(verdict, case.config, sweep.duration(float(line["core_seconds"]))))
 
     def wait(self, cores):
         """Waits until so many cores are free."""
@@ -167,9 +175,8 @@ class Campaign:
             for task in futures.wait(self.running, 1, futures.FIRST_COMPLETED).done:
                 del self.running[task]
                 task.result()
-            if not self.cluster and self.paused != idle.is_paused():
-                self.paused = not self.paused
-                self.control.say("paused for a benchmark or tests" if self.paused else "resumed")
+            if not self.cluster:
+                self.control.report_pause()
 
     def start(self, cores, name, function, *arguments):
         """Calls a function in a thread once so many cores are free."""

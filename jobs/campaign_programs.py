@@ -75,7 +75,7 @@ class Programs:
         environment = {name: value for name, value in launch.environment().items() if not name.startswith(("MAKE", "MFLAGS"))}
         command = ["make", f"-j{launch.cores()}", "BUILD=build", f"MARCH={MARCH}", "NVCC=", "SANITIZE=", "build/bin/train"]
         make = idle.Process(command, log, environment, tree)
-        make.watch(self.control.must_stop)
+        make.watch(lambda: self.control.report_pause() or self.control.must_stop())
         launch.end(make.process, grace=2)
         self.control.raise_if_stopped()
         if make.process.returncode:

@@ -118,6 +118,9 @@ class Ledger:
         if speeds := next(filter(None, map(self.speeds.get, self._kinds(config))), None):
             return statistics.median(speeds[-20:]) * self._size(config)
         _, operations, seconds = papers.work([config], self.costs)
-        flops = self.costs["flops"]
-        rates = [flops[network] * rate for network, rate in self.costs["per_core"].items() if network in flops]
-        return operations / min(rates) if math.isnan(seconds) else seconds
+        if math.isnan(operations) or not math.isnan(seconds):
+            return seconds
+        # Small networks reach far fewer operations a second, so take the slower of the two measured networks closest in size.
+        flops, speeds, per_sample = self.costs["flops"], self.costs["per_core"], operations / self._size(config)
+        closest = sorted(speeds.keys() & flops.keys(), key=lambda network: abs(math.log(flops[network] / per_sample)))[:2]
+        return operations / min(flops[network] * speeds[network] for network in closest)

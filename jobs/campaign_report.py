@@ -10,6 +10,20 @@ from jobs.campaign_programs import SHORT, git
 TRIALS = 4  # the fewest runs in a search for a learning rate
 
 
+def status_line(status, config, remark):
+    """Returns one line about a case. If it is too wide, the model is left out first, and then the longest words are shortened."""
+    model = config["model"] + ("" if config["norm"] == "none" else f"+{config['norm']}")
+    words = [model, config["algorithm"].partition(":")[0], config["topology"], f"n{config['workers']}",
+             sweep_file.stated_skew(config).removeprefix("split:"), f"seed {config['seed']}"]
+    room = layout.WIDTH - len(f"{status:8} {remark}  ")
+    if len(" ".join(words)) > room:
+        words.remove(model)
+    while len(" ".join(words)) > room:
+        longest = max(words, key=len)
+        words[words.index(longest)] = f"{longest[:-2]}~"
+    return f"{status:8} {' '.join(words):{room}}  {remark}".rstrip()
+
+
 def progress(campaign):
     """Returns a table with a row for each item. A case or a rate that several parts share counts in the first."""
     ledger, seen, rows = campaign.ledger, set(), collections.defaultdict(collections.Counter)

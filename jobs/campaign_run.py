@@ -51,8 +51,8 @@ class CampaignRun:
 
     def __init__(self, revision, case, prefix):
         self.revision, self.case = revision, case
-        self.label = file_names.stem(case.text, case.config, ("model", "algorithm", "skew", "seed"))
-        case.stem, case.shares_digits = f"{prefix}-{self.label}", True
+        label = file_names.stem(case.text, case.config, ("model", "algorithm", "skew", "seed"))
+        case.stem, case.shares_digits = f"{prefix}-{label}", True
         self.folder, self.tracked = RESULTS / revision[:SHORT], CHECKPOINTS / revision[:SHORT]
         self.result, self.log, self.cost_file = (self.folder / f"{case.stem}.{suffix}" for suffix in ("h5", "log", "cost"))
         self.folder.mkdir(parents=True, exist_ok=True)

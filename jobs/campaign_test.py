@@ -1,6 +1,8 @@
 """Tests of `make campaign` with "bin/train" on quadratics, in temporary repositories."""
 
+import fcntl
 import json
+import os
 import re
 import shutil
 import signal
@@ -9,7 +11,7 @@ import sys
 import unittest
 
 from analysis import campaign_lines, sweep_file
-from jobs import campaign_programs, campaign_queue, campaign_run, launch
+from jobs import campaign_programs, campaign_queue, campaign_report, campaign_run, launch
 from jobs.campaign_fixture import TRAIN, InARepository, wait_for
 
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
@@ -92,6 +94,18 @@ class Revisions(InARepository):
         for case, revisions in (("d_psgd/seed1", [old, old, head]), ("d_psgd/seed2", [old, old, head]), ("relaysgd", [head, head])):
             self.assertCountEqual([line["revision"] for line in self.lines() if case in line["case"]], revisions)
 
+    def test_git_merges_the_lines_of_two_clones(self):
+        self.write("results/campaign/.gitattributes", campaign_lines.PATH.with_name(".gitattributes").read_text())
+        self.queue("seed = 1", "seed = 2")
+        first = self.root
+        self.clone()
+        second = self.root
+        for item, self.root in enumerate((first, second), 1):
+            self.campaign(f"--items={item}")
+            self.commit()
+        self.git("pull", "--no-rebase", "--no-edit")
+        self.assertEqual(len(set(self.lines("case"))), 2)
+
     def test_shallow_clones_and_archives_get_advice(self):
         self.queue("seed = 1", "seed = 2")
         self.campaign("--items=1")
@@ -157,6 +171,16 @@ class Stopping(InARepository):
             step = latest()
             self.revise(f"# {number}")
 
+    def test_a_paused_build_is_reported(self):
+        self.queue("seed = 1")
+        (self.folder / "pause").mkdir()
+        self.addCleanup(os.close, lock := os.open(self.folder / "pause", os.O_RDONLY))
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        self.write("Makefile", "build/bin/train:\n\tsleep 60\n")
+        self.commit()
+        output = self.start("--hours=0.02").stdout
+        self.assertRegex(output.readline() + output.readline(), "building .*\npaused")
+
     def test_the_time_limit_stops_a_run_without_an_estimate(self):
         self.queue(ENDLESS)
         self.assertIn("stopped; the same command continues", self.campaign("--hours=0.0003"))
@@ -190,6 +214,18 @@ class CommittedQueue(unittest.TestCase):
     def test_one_case_in_twenty_is_drawn(self):
         ledger = campaign_queue.Ledger([], TRAIN, campaign_queue.load()["repeat-one-in"])
         self.assertAlmostEqual(sum(ledger.is_drawn(f"train:seed{seed}") for seed in range(20000)), 1000, delta=100)
+
+    def test_a_status_line_fits_80_columns(self):
+        config = {"model": "lenet5", "norm": "none", "algorithm": "gradient_tracking:form=qg", "topology": "ring", "workers": "16",
+                  "skew": "file:dpa-0.1-seed0.h5@dc012345", "seed": "0"}
+        self.assertRegex(campaign_report.status_line("PASSED", config, "5 s"), "lenet5 gradient_tracking ring n16 dpa-0.1 seed 0 +5 s$")
+        self.assertEqual(len(campaign_report.status_line("DIFFERENT DIGITS", config | {"topology": "x" * 99}, "12 h 05 min")), 80)
+
+    def test_a_network_without_a_measured_speed_is_estimated_from_those_of_similar_size(self):
+        ledger = campaign_queue.Ledger([], TRAIN, 1)
+        answers = sweep_file.show_configs(TRAIN, [["--model", model] for model in ("lenet5", "lenet5_unpadded", "lenet")])
+        measured, similar, large = (ledger.estimate(config) for *_, config in answers)
+        self.assertTrue(large / 10 < measured and 0.5 < similar / measured < 2, (similar, measured, large))
 
     def test_the_driver_accepts_every_line_and_every_part_has_cases_with_estimates(self):
         ledger = campaign_queue.Ledger(campaign_lines.read(), TRAIN, 1)
