@@ -61,9 +61,9 @@ namespace {
 
 Random augmentation_random(uint64_t seed, int worker, int64_t sample, int64_t pass) {
   const auto index = static_cast<uint64_t>(sample);
-  const auto block = philox4x32_10({static_cast<uint32_t>(index), static_cast<uint32_t>(index >> 32), 0, 0},
-                                   {static_cast<uint32_t>(seed), static_cast<uint32_t>(seed >> 32)});
-  return {block[0] | uint64_t{block[1]} << 32, static_cast<uint32_t>(worker), static_cast<uint32_t>(pass), Purpose::augmentation};
+  const auto block = philox({static_cast<uint32_t>(index), static_cast<uint32_t>(index >> 32), 0, 0}, static_cast<uint32_t>(seed),
+                            static_cast<uint32_t>(seed >> 32));
+  return {block.a | uint64_t{block.b} << 32, static_cast<uint32_t>(worker), static_cast<uint32_t>(pass), Purpose::augmentation};
 }
 
 // A box for a resized crop of an image of [height, width].

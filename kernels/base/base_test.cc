@@ -13,17 +13,20 @@
 #include "kernels/base/layout.h"
 #include "kernels/base/names.h"
 #include "kernels/base/random.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench {
 namespace {
 
+using test_arrays::refusal;
 using Words = std::array<uint32_t, 4>;
+Words words(PhiloxBlock block) { return {block.a, block.b, block.c, block.d}; }
 
 // Known answers of the Random123 distribution (kat_vectors, philox4x32 10 rounds).
 TEST(Random, PhiloxKnownAnswers) {
-  EXPECT_EQ(philox4x32_10({0, 0, 0, 0}, {0, 0}), (Words{0x6627e8d5, 0xe169c58d, 0xbc57ac4c, 0x9b00dbd8}));
-  EXPECT_EQ(philox4x32_10({~0u, ~0u, ~0u, ~0u}, {~0u, ~0u}), (Words{0x408f276d, 0x41c83b0e, 0xa20bc7c6, 0x6d5451fd}));
-  EXPECT_EQ(philox4x32_10({0x243f6a88, 0x85a308d3, 0x13198a2e, 0x03707344}, {0xa4093822, 0x299f31d0}),
+  EXPECT_EQ(words(philox({0, 0, 0, 0}, 0, 0)), (Words{0x6627e8d5, 0xe169c58d, 0xbc57ac4c, 0x9b00dbd8}));
+  EXPECT_EQ(words(philox({~0u, ~0u, ~0u, ~0u}, ~0u, ~0u)), (Words{0x408f276d, 0x41c83b0e, 0xa20bc7c6, 0x6d5451fd}));
+  EXPECT_EQ(words(philox({0x243f6a88, 0x85a308d3, 0x13198a2e, 0x03707344}, 0xa4093822, 0x299f31d0)),
             (Words{0xd16cfe09, 0x94fdcceb, 0x5001e420, 0x24126ea1}));
 }
 
@@ -39,7 +42,7 @@ TEST(Random, ElementsHaveTheNumbersOfTheirStream) {
     }
   }
   const Draws last(kSeed, 5, 6, Purpose::codec, Draws::kLongest - 4);
-  EXPECT_EQ(last.of(3), philox4x32_10({~0u, 7, 5, 6}, {0x90abcdef, 0x12345678})[3]);
+  EXPECT_EQ(last.of(3), philox({~0u, 7, 5, 6}, 0x90abcdef, 0x12345678).d);
 }
 
 TEST(Random, StreamsAreKeyedByEveryPartOfTheirName) {
@@ -64,8 +67,8 @@ TEST(Random, MomentsOfTheDistributions) {
     const double z = random.normal();
     normal += z;
     square += z * z;
-    gamma += random.gamma(2.5);
-    small_gamma += random.gamma(0.3);
+    gamma += std::exp(random.log_gamma_draw(2.5));
+    small_gamma += std::exp(random.log_gamma_draw(0.3));
   }
   // Bounds are five standard errors: sd / sqrt(draws), with sd 0.289, 1, sqrt(2), sqrt(2.5), sqrt(0.3).
   const double se = 5 / std::sqrt(double{kDraws});
@@ -133,11 +136,8 @@ TEST(Compare, BitsSeeTheSignOfZeroAndNan) {
 
 TEST(Names, TheNearestNameIsSuggested) {
   EXPECT_EQ(nearest_name("d_pgsd", {"relaysgd", "d_psgd", "qg_dsgdm_n"}), "d_psgd");
-  try {
-    fail_unknown("algorithm", "relay", {"d_psgd", "relaysgd"});
-  } catch (const Error& error) {
-    EXPECT_STREQ(error.what(), "unknown algorithm 'relay'; did you mean 'relaysgd'? Known: d_psgd, relaysgd");
-  }
+  EXPECT_EQ(refusal([] { fail_unknown("algorithm", "relay", {"d_psgd", "relaysgd"}); }),
+            "unknown algorithm 'relay'; did you mean 'relaysgd'? Known: d_psgd, relaysgd");
   EXPECT_EQ(parse_number("0.05", "--lr"), 0.05);
   EXPECT_THROW(parse_number("0.05x", "--lr"), Error);
   EXPECT_THROW(parse_number("", "--lr"), Error);
@@ -149,14 +149,9 @@ TEST(Units, NumbersWithAUnit) {
   EXPECT_DOUBLE_EQ(parse_quantity("25us", "x", kTimes), 25e-6);
   EXPECT_DOUBLE_EQ(parse_quantity("1.5GB/s", "x", kSpeeds), 1.5e9);
   EXPECT_DOUBLE_EQ(parse_quantity("0B", "x", kSizes), 0);
-  for (const char* text : {"", "25", "us", "-1us", "25 us", "25sec", "nanus", "infus", "1e999s"}) {
-    try {
-      parse_quantity(text, "--latency", kTimes);
-      ADD_FAILURE() << text;
-    } catch (const Error& error) {
-      EXPECT_EQ(error.what(), fmt::format("--latency is a number and a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'", text));
-    }
-  }
+  for (const char* text : {"", "25", "us", "-1us", "25 us", "25sec", "nanus", "infus", "1e999s"})
+    EXPECT_EQ(refusal([&] { parse_quantity(text, "--latency", kTimes); }),
+              fmt::format("--latency is a number and a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'", text));
   for (const auto& [value, text] : std::vector<std::pair<double, const char*>>{
            {0, "0 B"}, {999.4, "999 B"}, {999.6, "1.00 KB"}, {12'340, "12.3 KB"}, {99'960, "100 KB"}, {4e21, "4e+06 PB"}})
     EXPECT_EQ(quantity_text(value, kSizes), text);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cmath>
 #include <cstring>
 
@@ -26,25 +27,18 @@ template <class T, class IsGood>
 Comparison compare_with(std::span<const T> got, std::span<const T> want, IsGood is_good) {
   Comparison result;
   if (got.size() != want.size()) {
-    result.summary = fmt::format("{} elements where {} were expected", got.size(), want.size());
+    result.summary = fmt::format("got {} elements, expected {}", got.size(), want.size());
     return result;
   }
+  std::size_t bad = 0, first_bad = 0;
   for (std::size_t i = 0; i < got.size(); ++i) {
     const double error = std::fabs(static_cast<double>(got[i]) - static_cast<double>(want[i]));
     if (std::isnan(error) || error > result.max_error) result.max_error = error;  // NaN is sticky: nothing exceeds it
-    if (!is_good(i)) {
-      if (result.bad++ == 0) result.first_bad = static_cast<int64_t>(i);
-    }
+    if (!is_good(i) && bad++ == 0) first_bad = i;
   }
-  result.checked = static_cast<int64_t>(got.size());
-  result.ok = result.bad == 0;
-  if (result.ok) {
-    result.summary = fmt::format("{} elements agree, largest error {:g}", result.checked, result.max_error);
-  } else {
-    const auto at = static_cast<std::size_t>(result.first_bad);
-    result.summary = fmt::format("{} of {} elements differ; first at {}: {:.9g} where {:.9g} was expected; largest error {:g}", result.bad,
-                                 result.checked, at, static_cast<double>(got[at]), static_cast<double>(want[at]), result.max_error);
-  }
+  result.ok = bad == 0;
+  result.summary = fmt::format("{} of {} elements differ, largest error {:g}", bad, got.size(), result.max_error);
+  if (bad > 0) result.summary += fmt::format("; element {} is {:.9g}, expected {:.9g}", first_bad, got[first_bad], want[first_bad]);
   return result;
 }
 
@@ -54,12 +48,10 @@ Comparison compare_within(std::span<const T> got, std::span<const T> want, doubl
     const double expected = static_cast<double>(want[i]);
     return std::fabs(static_cast<double>(got[i]) - expected) <= absolute + relative * std::fabs(expected);
   });
-  bool want_nonzero = false, got_nonzero = false;
-  for (const T value : want) want_nonzero |= value != T(0);
-  for (const T value : got) got_nonzero |= value != T(0);
-  if (result.ok && want_nonzero && !got_nonzero) {
+  const auto is_zero = [](T value) { return value == 0; };
+  if (result.ok && std::ranges::all_of(got, is_zero) && !std::ranges::all_of(want, is_zero)) {
     result.ok = false;
-    result.summary = fmt::format("all {} elements are zero, the expected ones are not", result.checked);
+    result.summary = fmt::format("all {} elements are zero, but non-zero values were expected", got.size());
   }
   return result;
 }

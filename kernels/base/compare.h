@@ -14,10 +14,7 @@ enum class Verdict { passed, incorrect, failed, diverged, not_verified, skipped 
 const char* to_string(Verdict verdict);  ///< PASSED, INCORRECT, ... as printed in tables and files
 
 struct Comparison {
-  bool ok = false;  ///< true only if every element was compared and is within its bound
-  int64_t checked = 0;
-  int64_t bad = 0;  ///< elements out of bound, NaN included
-  int64_t first_bad = -1;
+  bool ok = false;       ///< true only if every element was compared and is within its bound
   double max_error = 0;  ///< largest |got - want|; NaN if any difference is NaN
   std::string summary;   ///< human-readable result, for test output
 };

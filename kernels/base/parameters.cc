@@ -26,8 +26,8 @@ std::vector<std::string> split(std::string_view text, std::string_view mark) {
 }
 
 /// Returns the canonical spelling of `value`. Throws if it is out of range.
-std::string read(const std::string& thing, const Parameter& parameter, const std::string& value) {
-  const std::string what = fmt::format("{} of {}", parameter.name, thing);
+std::string read(const std::string& component, const Parameter& parameter, const std::string& value) {
+  const std::string what = fmt::format("{} of {}", parameter.name, component);
   const std::string& range = parameter.range;
   if (range.ends_with(kFrom)) {
     const int64_t integer = parse_integer(value, what);
@@ -51,24 +51,25 @@ std::string read(const std::string& thing, const Parameter& parameter, const std
 
 }  // namespace
 
-Parameters::Parameters(std::string_view thing_name, const std::vector<Parameter>& table, std::string_view text) : spelling_(thing_name) {
-  const std::string thing(thing_name);
+Parameters::Parameters(std::string_view component_name, const std::vector<Parameter>& table, std::string_view text)
+    : spelling_(component_name) {
+  const std::string component(component_name);
   std::vector<std::string> known;
   for (const Parameter& parameter : table) known.push_back(parameter.name);
   std::map<std::string, std::string> given;
   for (const std::string& part : split(text, ",")) {
     const std::size_t equals = part.find('=');
     const std::string name = part.substr(0, equals);
-    REQUIRE(!known.empty(), "{} has no parameters, but '{}' follows its name", thing, text);
-    REQUIRE(equals != std::string::npos, "a parameter of {} is NAME=VALUE, not '{}'; it has {}", thing, part, fmt::join(known, ", "));
-    if (std::find(known.begin(), known.end(), name) == known.end()) fail_unknown("parameter of " + thing, name, known);
-    REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, thing);
+    REQUIRE(!known.empty(), "{} has no parameters, but '{}' follows its name", component, text);
+    REQUIRE(equals != std::string::npos, "a parameter of {} is NAME=VALUE, not '{}'; it has {}", component, part, fmt::join(known, ", "));
+    if (std::find(known.begin(), known.end(), name) == known.end()) fail_unknown("parameter of " + component, name, known);
+    REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, component);
   }
   char mark = ':';
   for (const Parameter& parameter : table) {
-    const std::string standard = read(thing, parameter, parameter.standard);
+    const std::string standard = read(component, parameter, parameter.standard);
     const auto at = given.find(parameter.name);
-    std::string& value = values_[parameter.name] = at == given.end() ? standard : read(thing, parameter, at->second);
+    std::string& value = values_[parameter.name] = at == given.end() ? standard : read(component, parameter, at->second);
     if (value == standard) continue;
     spelling_ += fmt::format("{}{}={}", mark, parameter.name, value);
     mark = ',';

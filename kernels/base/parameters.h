@@ -24,7 +24,7 @@ class Parameters {
   Parameters() = default;
   /// Parses `text`, the part after the colon, which may be empty. Throws an Error that names the component if a parameter is unknown,
   /// repeated or out of range.
-  Parameters(std::string_view thing, const std::vector<Parameter>& table, std::string_view text);
+  Parameters(std::string_view component, const std::vector<Parameter>& table, std::string_view text);
 
   /// The accessors throw for a name that is not in the table.
   double number(const std::string& name) const;

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "kernels/base/error.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench {
 namespace {
@@ -15,12 +15,7 @@ const std::vector<Parameter> kTable = {{"every", "6", "1 ..", "steps"},
 Parameters read(std::string_view text) { return {"slowmo", kTable, text}; }
 
 std::string refusal(std::string_view text) {
-  try {
-    read(text);
-  } catch (const Error& error) {
-    return error.what();
-  }
-  return "";
+  return test_arrays::refusal([&] { read(text); });
 }
 
 TEST(Parameters, DefaultsAndValues) {
@@ -42,8 +37,8 @@ TEST(Parameters, OneSpellingForOneMeaning) {
 TEST(Parameters, RefusalsNameTheValueAndTheRange) {
   for (const char* text :
        {"every=0", "every=1.5", "share=0", "share=1.1", "share=nan", "rate=inf", "rate=-1", "every", "every=", "every=7,every=7"})
-    EXPECT_NE(refusal(text), "") << text;
-  EXPECT_EQ(refusal("share=1,rate=0"), "");
+    EXPECT_THROW(read(text), Error) << text;
+  EXPECT_NO_THROW(read("share=1,rate=0"));
   EXPECT_EQ(refusal("share=0"), "share of slowmo is in (0, 1], not 0");
   EXPECT_NE(refusal("evry=7").find("did you mean 'every'"), std::string::npos);
   EXPECT_NE(refusal("fires=lost").find("did you mean 'last'"), std::string::npos);

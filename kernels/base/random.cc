@@ -7,21 +7,17 @@
 
 namespace skewbench {
 
-std::array<uint32_t, 4> philox4x32_10(std::array<uint32_t, 4> counter, std::array<uint32_t, 2> key) {
-  const PhiloxBlock block = philox({counter[0], counter[1], counter[2], counter[3]}, key[0], key[1]);
-  return {block.a, block.b, block.c, block.d};
-}
-
 Random::Random(uint64_t seed, uint32_t worker, uint32_t step, Purpose purpose)
-    : key_{static_cast<uint32_t>(seed), static_cast<uint32_t>(seed >> 32)}, counter_{0, static_cast<uint32_t>(purpose), worker, step} {}
+    : key_low_(static_cast<uint32_t>(seed)), key_high_(static_cast<uint32_t>(seed >> 32)),
+      counter_{0, static_cast<uint32_t>(purpose), worker, step} {}
 
 uint32_t Random::bits() {
   if (used_ == 4) {
-    block_ = philox4x32_10(counter_, key_);
-    ++counter_[0];
+    block_ = philox(counter_, key_low_, key_high_);
+    ++counter_.a;
     used_ = 0;
   }
-  return block_[static_cast<std::size_t>(used_++)];
+  return block_.word(used_++);
 }
 
 uint64_t Random::bits64() {
@@ -57,8 +53,6 @@ double Random::log_gamma_draw(double shape) {
     if (std::log(u) < 0.5 * z * z + d - d * v + d * std::log(v)) return std::log(d * v);
   }
 }
-
-double Random::gamma(double shape) { return std::exp(log_gamma_draw(shape)); }
 
 std::vector<int64_t> permutation(int64_t n, Random random) {
   std::vector<int64_t> order(static_cast<std::size_t>(n));

@@ -13,9 +13,6 @@
 
 namespace skewbench {
 
-/// One block of Philox4x32-10: 128 random bits from a 128-bit counter and a 64-bit key.
-std::array<uint32_t, 4> philox4x32_10(std::array<uint32_t, 4> counter, std::array<uint32_t, 2> key);
-
 class Random {
  public:
   /// Key = seed (64 bits); counter = (block, purpose, worker, step). At most 2^32 blocks of four words per stream.
@@ -26,15 +23,13 @@ class Random {
   double uniform();            ///< uniform in [0, 1), 53 bits
   uint64_t below(uint64_t n);  ///< uniform in [0, n), n > 0, without bias (rejection)
   double normal();             ///< standard normal (Box-Muller, cosine branch only: one draw, two uniforms)
-  double gamma(double shape);  ///< Gamma(shape, 1), shape > 0 (Marsaglia-Tsang; boosted below 1)
   /// Logarithm of a Gamma(shape, 1) draw, shape > 0 (Marsaglia-Tsang). Stays finite for shape << 1, where the draw itself underflows.
   double log_gamma_draw(double shape);
 
  private:
-  std::array<uint32_t, 2> key_;
-  std::array<uint32_t, 4> counter_;
-  std::array<uint32_t, 4> block_{};
-  int used_ = 4;  // words of block_ already consumed
+  uint32_t key_low_, key_high_;
+  PhiloxBlock counter_, block_{};
+  uint32_t used_ = 4;  // words of block_ already consumed
 };
 
 /// A uniformly random permutation of 0 .. n-1 (Fisher-Yates from the top).

@@ -42,7 +42,7 @@ SpreadValues::SpreadValues(std::string_view what, const std::string& text, Limit
     REQUIRE(value >= limits.least && value <= limits.most, "{} must be from {} to {}, not {}", what, limits.least, limits.most, value);
 }
 
-double SpreadValues::of(int from, int to) const {
+double SpreadValues::operator()(int from, int to) const {
   if (form_ == Form::listed) {
     const auto row = static_cast<std::size_t>(from), column = static_cast<std::size_t>(to);
     return values_.size() == 1 ? values_[0] : values_.size() == workers_ ? values_[row] : values_[row * workers_ + column];

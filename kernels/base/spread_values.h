@@ -24,12 +24,10 @@ class SpreadValues {
   /// Throws for a malformed text, a list of the wrong length, or a value out of range. `what` names the option in the message.
   SpreadValues(std::string_view what, const std::string& text, Limits limits, int workers, uint64_t seed, Purpose purpose);
 
-  double operator()(int worker) const { return of(worker, 0); }
-  double operator()(int from, int to) const { return of(from, to); }
+  double operator()(int from, int to = 0) const;  ///< the value of worker `from`, or of the link from -> to
 
  private:
   enum class Form { listed, uniform, normal };
-  double of(int from, int to) const;
 
   Form form_ = Form::listed;
   std::vector<double> values_ = {0};  // the listed values, or the distribution's two parameters

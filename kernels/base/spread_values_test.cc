@@ -48,7 +48,7 @@ TEST(SpreadValues, RefusalsNameTheOptionAndTheValue) {
   EXPECT_EQ(refusal("1,2"), "--latency has 2 values for 3 workers: one for all or one for each");
   for (const char* text :
        {"", "1,,2", "nan", "gamma:1:2", "uniform", "uniform:3", "uniform:3:1", "uniform:1:2:3", "normal:3:-1", "normal:x:1"})
-    EXPECT_NE(refusal(text), "") << text;
+    EXPECT_THROW(read(text), Error) << text;
 }
 
 }  // namespace

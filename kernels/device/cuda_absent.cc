@@ -6,27 +6,27 @@ namespace skewbench::device {
 
 std::string why_unusable() { return "this program was built without CUDA; use 'make build' with nvcc"; }
 
-[[noreturn]] static void refuse_without_cuda() { fail("{}", why_unusable()); }
+[[noreturn]] static void fail_without_cuda() { fail("{}", why_unusable()); }
 
-void select(int) { refuse_without_cuda(); }
-Properties properties() { refuse_without_cuda(); }
-int count() { refuse_without_cuda(); }
-void* allocate(int64_t) { refuse_without_cuda(); }
+void select(int) { fail_without_cuda(); }
+Properties properties() { fail_without_cuda(); }
+int count() { fail_without_cuda(); }
+void* allocate(int64_t) { fail_without_cuda(); }
 void release(void*) noexcept {}
-void* allocate_pinned(int64_t) { refuse_without_cuda(); }
+void* allocate_pinned(int64_t) { fail_without_cuda(); }
 void release_pinned(void*) noexcept {}
-void copy_to_device(void*, const void*, int64_t, Stream) { refuse_without_cuda(); }
-void copy_to_host(void*, const void*, int64_t, Stream) { refuse_without_cuda(); }
-void copy_on_device(void*, const void*, int64_t, Stream) { refuse_without_cuda(); }
-void fill_bytes(void*, int, int64_t, Stream) { refuse_without_cuda(); }
-void wait(Stream) { refuse_without_cuda(); }
-OwnedStream::OwnedStream() { refuse_without_cuda(); }
+void copy_to_device(void*, const void*, int64_t, Stream) { fail_without_cuda(); }
+void copy_to_host(void*, const void*, int64_t, Stream) { fail_without_cuda(); }
+void copy_on_device(void*, const void*, int64_t, Stream) { fail_without_cuda(); }
+void fill_bytes(void*, int, int64_t, Stream) { fail_without_cuda(); }
+void wait(Stream) { fail_without_cuda(); }
+OwnedStream::OwnedStream() { fail_without_cuda(); }
 OwnedStream::~OwnedStream() = default;
-Event::Event() { refuse_without_cuda(); }
+Event::Event() { fail_without_cuda(); }
 Event::~Event() = default;
-void Event::record(Stream) { refuse_without_cuda(); }
-void Event::hold(Stream) { refuse_without_cuda(); }
-void Event::wait() { refuse_without_cuda(); }
-double Event::seconds_since(Event&) { refuse_without_cuda(); }
+void Event::record(Stream) { fail_without_cuda(); }
+void Event::hold(Stream) { fail_without_cuda(); }
+void Event::wait() { fail_without_cuda(); }
+double Event::seconds_since(Event&) { fail_without_cuda(); }
 
 }  // namespace skewbench::device

@@ -21,9 +21,8 @@ struct Properties {
   int major = 0, minor = 0;  ///< compute capability
   int multiprocessors = 0;
   int64_t memory_bytes = 0;
-  int64_t cache_bytes = 0;             ///< last-level cache, shared by all multiprocessors
-  int64_t shared_bytes_per_block = 0;  ///< with opt-in
-  bool is_on_cpu = false;              ///< translated kernels run on the CPU, so timings are not GPU timings
+  int64_t cache_bytes = 0;  ///< last-level cache, shared by all multiprocessors
+  bool is_on_cpu = false;   ///< translated kernels run on the CPU, so timings are not GPU timings
 };
 
 /// Returns why CUDA cannot run (no device, a driver older than the toolkit, a device below sm_80), or "" if it can.

@@ -64,7 +64,6 @@ Properties properties() {
           prop.multiProcessorCount,
           static_cast<int64_t>(prop.totalGlobalMem),
           prop.l2CacheSize,
-          static_cast<int64_t>(prop.sharedMemPerBlockOptin),
           std::strstr(prop.name, "on the CPU") != nullptr};
 }
 

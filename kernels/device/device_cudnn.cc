@@ -18,7 +18,7 @@ void cudnn_failed(const char* call, cudnnStatus_t status, const char* file, int 
 
 namespace {
 
-std::string first_answer() {
+std::string probe_cudnn() {
   if (const std::string reason = why_unusable(); !reason.empty()) return reason;
   if (properties().is_on_cpu) return "cuDNN has no stand-in on the CPU";
   cudnnHandle_t handle = nullptr;
@@ -34,7 +34,7 @@ std::string first_answer() {
 bool has_cudnn() { return true; }
 
 std::string why_no_cudnn() {
-  static const std::string answer = first_answer();
+  static const std::string answer = probe_cudnn();
   return answer;
 }
 

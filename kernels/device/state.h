@@ -9,6 +9,7 @@
 #include <functional>
 #include <span>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -22,22 +23,10 @@ enum class Keep { kept, scratch };  ///< whether an array outlives a step; only 
 enum class ScalarType { f32, f64, i32, i64 };
 
 template <class T>
-constexpr ScalarType scalar_type();
-template <>
-constexpr ScalarType scalar_type<float>() {
-  return ScalarType::f32;
-}
-template <>
-constexpr ScalarType scalar_type<double>() {
-  return ScalarType::f64;
-}
-template <>
-constexpr ScalarType scalar_type<int32_t>() {
-  return ScalarType::i32;
-}
-template <>
-constexpr ScalarType scalar_type<int64_t>() {
-  return ScalarType::i64;
+constexpr ScalarType scalar_type() {
+  static_assert(std::is_signed_v<T> && (sizeof(T) == 4 || sizeof(T) == 8), "state must be float, double, int32_t or int64_t");
+  if (std::is_floating_point_v<T>) return sizeof(T) == 4 ? ScalarType::f32 : ScalarType::f64;
+  return sizeof(T) == 4 ? ScalarType::i32 : ScalarType::i64;
 }
 
 const char* to_string(Scope scope);

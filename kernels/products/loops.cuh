@@ -8,20 +8,13 @@
 
 namespace skewbench::gemm {
 
-/// 16 x 16 outputs per block, one per thread.
-struct SmallTile {
-  static constexpr int kSide = 16;
-  static constexpr int kThreads = kSide * kSide;
-};
-static_assert(SmallTile::kSide == kSmallTileSize.rows && SmallTile::kSide == kSmallTileSize.columns, "the plan knows this tile");
-
-/// Each element of A and B is loaded once per block, then read from shared memory by 16 threads.
+/// 16 x 16 outputs per block, one per thread. Each element of A and B is loaded once and read from shared memory by 16 threads.
 struct SharedTiles {
   static constexpr TileSize kSize = kSmallTileSize;
-  static constexpr int kThreads = SmallTile::kThreads, kBlocks = 1;
+  static constexpr int kSide = kSize.rows, kThreads = kSide * kSide, kBlocks = 1;
+  static_assert(kSide == kSize.columns, "the tile must be square");
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
-    constexpr int kSide = SmallTile::kSide;
     __shared__ float of_a[kSide][kSide + 1], of_b[kSide][kSide + 1];  // [row][k]; the odd pitch avoids bank conflicts
     const int x = static_cast<int>(threadIdx.x) % kSide, y = static_cast<int>(threadIdx.x) / kSide;
     // Map lanes to the dimension that is contiguous in global memory.

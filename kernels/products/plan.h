@@ -41,7 +41,7 @@ inline Plan plan(TileSize tile, int64_t rows, int64_t columns, int64_t depth, in
   Plan result{ceil_div(rows, tile.rows), ceil_div(columns, tile.columns), parts, 1, 0};
   const int64_t useful = depth / kLeastSplitDepth, wanted = ceil_div(kWantedBlocks, result.blocks());
   const int64_t splits = useful < wanted ? useful : wanted;
-  result.split_depth = ceil_div(ceil_div(depth, splits < 1 ? 1 : splits), kStep) * kStep;
+  result.split_depth = round_up(ceil_div(depth, splits < 1 ? 1 : splits), kStep);
   if (result.split_depth > kMostSplitDepth) result.split_depth = kMostSplitDepth;
   result.splits = ceil_div(depth, result.split_depth);
   return result;

@@ -30,7 +30,7 @@ static_assert(Tile::kSlots == 2 * Tile::kThreads, "a thread fills two slots of a
 /// Holds two steps of both operands. Reused for the outputs after the last step.
 using TileMemory = float4[4 * Tile::kSlots];
 static_assert(4 * Tile::kSlots == Tile::kRows * Tile::kColumns / 4, "the outputs take as much as two steps");
-static_assert(Tile::kRows == kTileSize.rows && Tile::kColumns == kTileSize.columns, "the plan knows this tile");
+static_assert(Tile::kRows == kTileSize.rows && Tile::kColumns == kTileSize.columns, "must match plan.h");
 
 /// The two slots of an operand's tile that the calling thread fills in every step.
 template <class Operand>

@@ -12,6 +12,20 @@ namespace skewbench::test_arrays {
 #define NEEDS_DEVICE() \
   if (const std::string reason_ = ::skewbench::device::why_unusable(); !reason_.empty()) GTEST_SKIP() << reason_
 
+template <class T>
+void to_device(T* to, const std::vector<T>& values) {
+  device::copy_to_device(to, values.data(), static_cast<int64_t>(values.size() * sizeof(T)), nullptr);
+  device::wait(nullptr);
+}
+
+template <class T>
+std::vector<T> to_host(const device::Array<T>& array) {
+  std::vector<T> values(static_cast<std::size_t>(array.size()));
+  device::copy_to_host(values.data(), array.data(), array.bytes(), nullptr);
+  device::wait(nullptr);
+  return values;
+}
+
 /// A device array between two guards of kGuard elements. `shift` offsets it from 256-byte alignment by that many elements. An output starts
 /// filled with poison, and an input with the given values.
 template <class T>
@@ -21,8 +35,7 @@ class DeviceArray {
   /// Inputs use a different guard value, so a kernel that copies one element too many corrupts the output's guard.
   explicit DeviceArray(std::span<const T> values, int64_t shift = 0) : DeviceArray(std::ssize(values), shift, T(97)) {
     given_.assign(values.begin(), values.end());
-    device::copy_to_device(data(), values.data(), size_ * static_cast<int64_t>(sizeof(T)), nullptr);
-    device::wait(nullptr);
+    to_device(data(), given_);
   }
 
   T* data() { return memory_.data() + begin_; }
@@ -30,20 +43,20 @@ class DeviceArray {
   int64_t size() const { return size_; }
 
   std::vector<T> download() const {
-    const std::vector<T> all = everything();
+    const std::vector<T> all = to_host(memory_);
     return {all.begin() + begin_, all.begin() + begin_ + size_};
   }
 
   /// Checks that the guards and, for an input, the values are unchanged.
   ::testing::AssertionResult intact() const {
-    const std::vector<T> all = everything();
+    const std::vector<T> all = to_host(memory_);
     for (int64_t i = 0; i < std::ssize(all); ++i) {
       const bool is_inside = i >= begin_ && i < begin_ + size_;
       const T& want = is_inside && !given_.empty() ? given_[static_cast<std::size_t>(i - begin_)] : guard_;
       if (is_inside && given_.empty()) continue;
       if (std::memcmp(&all[static_cast<std::size_t>(i)], &want, sizeof(T)) != 0)
         return ::testing::AssertionFailure() << "element " << i - begin_ << " of " << size_ << " was written, but "
-                                             << (is_inside ? "belongs to an input" : "lies outside the array");
+                                             << (is_inside ? "belongs to an input" : "is outside the array");
     }
     return ::testing::AssertionSuccess();
   }
@@ -53,22 +66,8 @@ class DeviceArray {
   DeviceArray(int64_t size, int64_t shift, T guard)
       : guard_(guard), begin_(kGuard + shift), size_(size), memory_(2 * kGuard + shift + size) {
     std::vector<T> start(static_cast<std::size_t>(memory_.size()), guard);
-    std::fill_n(start.begin() + begin_, size, poison());
-    upload(start);
-  }
-  static T poison() {
-    if constexpr (std::numeric_limits<T>::has_quiet_NaN) return std::numeric_limits<T>::quiet_NaN();
-    else return T(0xEE);
-  }
-  void upload(const std::vector<T>& all) {
-    device::copy_to_device(memory_.data(), all.data(), memory_.bytes(), nullptr);
-    device::wait(nullptr);
-  }
-  std::vector<T> everything() const {
-    std::vector<T> all(static_cast<std::size_t>(memory_.size()));
-    device::copy_to_host(all.data(), memory_.data(), memory_.bytes(), nullptr);
-    device::wait(nullptr);
-    return all;
+    std::fill_n(start.begin() + begin_, size, kPoison<T>);
+    to_device(memory_.data(), start);
   }
 
   T guard_;
@@ -86,16 +85,10 @@ template <class T>
 class ExactInput {
  public:
   explicit ExactInput(std::span<const T> values) : given_(values.begin(), values.end()), memory_(std::ssize(values)) {
-    device::copy_to_device(memory_.data(), values.data(), memory_.bytes(), nullptr);
-    device::wait(nullptr);
+    to_device(memory_.data(), given_);
   }
   const T* data() const { return memory_.data(); }
-  bool intact() const {
-    std::vector<T> now(given_.size());
-    device::copy_to_host(now.data(), memory_.data(), memory_.bytes(), nullptr);
-    device::wait(nullptr);
-    return std::memcmp(now.data(), given_.data(), static_cast<std::size_t>(memory_.bytes())) == 0;
-  }
+  bool intact() const { return std::memcmp(to_host(memory_).data(), given_.data(), static_cast<std::size_t>(memory_.bytes())) == 0; }
 
  private:
   std::vector<T> given_;

@@ -15,11 +15,7 @@ using Doubles = AlignedVector<double>;
 inline constexpr double kEpsilon = std::numeric_limits<float>::epsilon();
 
 inline Doubles to_double(const Floats& values) { return {values.begin(), values.end()}; }
-inline Floats to_float(const Doubles& values) {
-  Floats result(values.size());
-  for (std::size_t i = 0; i < values.size(); ++i) result[i] = static_cast<float>(values[i]);
-  return result;
-}
+inline Floats to_float(const Doubles& values) { return {values.begin(), values.end()}; }
 
 /// Whether an output still contains only poison.
 inline bool is_untouched(std::span<const float> output) {

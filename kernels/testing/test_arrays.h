@@ -36,6 +36,10 @@ class Draw {
   Random random_;
 };
 
+/// Initial value of outputs: NaN, or 0xEE for integers.
+template <class T>
+inline constexpr T kPoison = std::numeric_limits<T>::has_quiet_NaN ? std::numeric_limits<T>::quiet_NaN() : T(0xEE);
+
 /// An output array filled with poison, with guard elements on both sides. `shift` offsets it from cache-line alignment by that many
 /// elements.
 template <class T>
@@ -43,7 +47,7 @@ class Guarded {
  public:
   explicit Guarded(int64_t size, int64_t shift = 0) : begin_(kGuard + shift), size_(size) {
     memory_.assign(static_cast<std::size_t>(2 * kGuard + shift + size), guard());
-    std::fill(data(), data() + size, poison());
+    std::fill(data(), data() + size, kPoison<T>);
   }
   T* data() { return memory_.data() + begin_; }
   std::span<const T> span() const { return {memory_.data() + begin_, static_cast<std::size_t>(size_)}; }
@@ -56,10 +60,6 @@ class Guarded {
  private:
   static constexpr int64_t kGuard = 64;
   static T guard() { return T(113); }
-  static T poison() {
-    if constexpr (std::numeric_limits<T>::has_quiet_NaN) return std::numeric_limits<T>::quiet_NaN();
-    else return T(0xEE);
-  }
   int64_t begin_, size_;
   AlignedVector<T> memory_;
 };
@@ -99,8 +99,7 @@ inline ::testing::AssertionResult within(std::span<const float> got, std::span<c
   for (std::size_t i = 0; i < got.size(); ++i) {
     const double bound = factor * std::numeric_limits<float>::epsilon() * double(magnitude[i]);
     if (!(std::fabs(double(got[i]) - double(want[i])) <= bound))
-      return ::testing::AssertionFailure() << fmt::format("element {}: {:.9g} where {:.9g} was expected, bound {:g}", i, got[i], want[i],
-                                                          bound);
+      return ::testing::AssertionFailure() << fmt::format("element {}: got {:.9g}, expected {:.9g}, bound {:g}", i, got[i], want[i], bound);
   }
   return ::testing::AssertionSuccess();
 }
