@@ -70,11 +70,10 @@ test-slurm: ## sweeps and the queue through a real Slurm; needs root
 OTHER_MPICXX = mpicxx.$(if $(findstring mpich,$(MPICXX)),openmpi,mpich)
 OTHER_BUILD  = $(BUILD)-other-mpi
 other_driver = $(if $(shell command -v $(OTHER_MPICXX)),$(PARALLEL_MAKE) NVCC= BUILD=$(OTHER_BUILD) MPICXX=$(OTHER_MPICXX) $(OTHER_BUILD)/bin/train)
-test-full: setup ## all tests, the long matrices and the mutants
+test-full: setup ## all tests, including the long matrices
 	+$(call build_tests,--full)
 	+$(if $(findstring mpi,$(or $(ONLY),mpi)),$(other_driver))
 	$(PAUSING) $(RUN_TESTS) --full
-	+$(if $(ONLY),,$(MAKE) --no-print-directory mutants)
 
 ## Build and install
 # $(call set_up,PARTS): the recipe that installs what is missing. The target can do without PARTS.

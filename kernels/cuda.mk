@@ -1,25 +1,25 @@
-# What nvcc adds to the Makefile: CUDA kernels and the programs that run them. build/bin and build/gpu are
-# linked with NVIDIA's runtime; in build/cuda_on_cpu the same kernels run on the CPU (kernels/cuda_on_cpu/rules.mk).
+# Rules for the CUDA kernels and the programs that run them. Programs in build/bin and build/gpu link NVIDIA's runtime.
+# Those in build/cuda_on_cpu run the same kernels on the CPU (kernels/cuda_on_cpu/rules.mk).
 ON_CPU := $(BUILD)/cuda_on_cpu
 
 ## CUDA
 .PHONY: bench-kernels bench-gpu test-gpu cuda-report
 KERNEL_COUNTS = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 --counts $(BUILD)/cuda/counts.json
-bench-kernels: setup ## speed of host kernels, counts of CUDA kernels
+bench-kernels: setup ## time host kernels, count the work of CUDA kernels
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels $(if $(NVCC),$(ON_CPU)/bin/bench_kernels)
 	$(PAUSING) $(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
 	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
 
-bench-gpu: ## speed of CUDA kernels on a GPU, beside cuDNN; OPTIONS=
+bench-gpu: ## time CUDA kernels and cuDNN on a GPU; OPTIONS=
 	python3 -m jobs.gpu.gpu_run check
-	$(WITHOUT)
+	$(REPORT_MISSING_LIBRARIES)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels
 	$(PAUSING) python3 -m jobs.gpu.gpu_run bench --build $(BUILD) $(OPTIONS)
 
-WITHOUT = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
+REPORT_MISSING_LIBRARIES = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
 test-gpu: ## all CUDA tests on a GPU; writes results/gpu/
 	python3 -m jobs.gpu.gpu_run check
-	$(WITHOUT)
+	$(REPORT_MISSING_LIBRARIES)
 	+$(PARALLEL_MAKE) $(GPU_TESTS)
 	$(PAUSING) python3 -m jobs.gpu.gpu_run test --build $(BUILD)
 
@@ -29,21 +29,19 @@ cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(PYTHON) -m jobs.gpu.cuda_report --build $(BUILD) --json $(BUILD)/cuda/report.json
 
 .PHONY: bench-cuda-on-cpu
-bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## translated kernels beside the same loops in C++
+bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## time translated kernels against plain C++
 	$(if $(NVCC),$(PAUSING) $<,echo 'no nvcc: CUDA kernels are not built')
 
 .PHONY: mutants
-mutants: setup ## check that tests notice changed kernels; ONLY=OPERATION
-	$(if $(NVCC),+$(PARALLEL_MAKE) $(patsubst %,$(ON_CPU)/mutants/%,$(or $(ONLY),$(MUTATED))),echo 'no nvcc: CUDA kernels are not built')
-	failed=0; for operation in $(if $(NVCC),$(or $(ONLY),$(MUTATED))); do \
-	  $(ON_CPU)/mutants/$$operation kernels/mutants.toml $$operation || failed=1; done; exit $$failed
+mutants:
+	$(error The mutation tester was removed; 'make test ONLY=kernels' tests the kernels)
 
 ifneq ($(NVCC),)
 
-# sm_80 is the lowest that runs the kernels; the PTX in the object makes them run on whatever comes later, too.
+# The kernels need at least sm_80. The embedded PTX lets them run on later architectures too.
 CUDA_HOME    := $(patsubst %/bin/,%,$(dir $(realpath $(shell command -v $(NVCC)))))
 CUDA_LIB_DIR := $(firstword $(wildcard $(CUDA_HOME)/lib64 $(CUDA_HOME)/lib $(CUDA_HOME)/targets/x86_64-linux/lib))
-# Beside the toolkit, or where Debian's packages put them; the compiler looks there by itself, and must not be told to.
+# Headers are in the toolkit or in Debian's system folders. The compiler searches the latter by default, so do not pass them.
 NVIDIA_HEADERS := $(CUDA_HOME)/include /usr/local/include /usr/include /usr/include/$(shell uname -m)-linux-gnu
 HAS_CUDNN    := $(firstword $(wildcard $(addsuffix /cudnn.h,$(NVIDIA_HEADERS))))
 HAS_NCCL     := $(firstword $(wildcard $(addsuffix /nccl.h,$(NVIDIA_HEADERS))))
@@ -61,7 +59,7 @@ TOOLKIT_STAMP := $(CUDA_HOME) $(NVCC) $(NVCC_FLAGS) $(ARCHITECTURES)
 $(eval $(call stamp,toolkit,TOOLKIT_STAMP))
 $(call object,$(filter %.cc,$(filter $(NEEDS_TOOLKIT),$(FILES)))): $(BUILD)/stamps/toolkit
 
-# One call of nvcc gives the object, the PTX that is translated, the cubins and ptxas' report, all kept under build/cuda.
+# One nvcc call produces the object, the PTX to translate, the cubins and the ptxas report. Intermediates stay in build/cuda.
 $(BUILD)/obj/%.cu.o: %.cu $(BUILD)/stamps/toolkit
 	$(say) NVCC $<
 	mkdir -p $(@D) $(BUILD)/cuda/$*
@@ -70,7 +68,7 @@ $(BUILD)/obj/%.cu.o: %.cu $(BUILD)/stamps/toolkit
 
 include kernels/cuda_on_cpu/rules.mk
 
-# Tests of kernels, twice: for a GPU, and with the kernels on the CPU, as the driver and the kernels' benchmark.
+# Kernel tests, the driver and the kernel benchmark are linked twice: for a GPU, and with translated kernels for the CPU.
 GPU_TESTS := $(patsubst %.cc,$(BUILD)/gpu/tests/%,$(CUDA_TESTS))
 $(foreach test,$(CUDA_TESTS),$(eval $(call program,$(BUILD)/gpu/tests/$(patsubst %.cc,%,$(test)),$(test),cuda)))
 
@@ -82,21 +80,10 @@ PROGRAMS_ON_CPU := $(ON_CPU)/bin/train $(ON_CPU)/bin/bench_kernels $(patsubst %.
 $(PROGRAMS_ON_CPU): $(KERNELS_ON_CPU)
 tests: $(PROGRAMS_ON_CPU)
 
-# make mutants: a program for each operation that has kernels and tests of them, of these tests and of kernels that can be changed.
-folders_of = $(sort $(patsubst kernels/%/,%,$(filter kernels/%,$(dir $(1)))))
-MUTATED := $(filter $(call folders_of,$(CU_SOURCES)),$(call folders_of,$(CUDA_TESTS)))
-MUTANT_PROGRAMS := $(patsubst %,$(ON_CPU)/mutants/%,$(MUTATED))
-define mutated
-$(call program,$(ON_CPU)/mutants/$(1),$(filter kernels/$(1)/%,$(CUDA_TESTS)),cuda)
-$(ON_CPU)/mutants/$(1): $(MUTANTS) $(call mutable,$(filter kernels/$(1)/%,$(CU_SOURCES)))
-$(ON_CPU)/mutants/$(1): $(if $(filter-out products,$(1)),$(call translated,$(filter kernels/products/%,$(CU_SOURCES))))
-endef
-$(foreach operation,$(MUTATED),$(eval $(call mutated,$(operation))))
-
-# Libraries that stand in for NVIDIA's come last, behind all that calls them.
+# Replacements for NVIDIA's libraries are linked last, after all their callers.
 STAND_INS := $(BUILD)/lib/libnccl_on_mpi.a $(CUDA_ON_CPU)
 $(BUILD)/lib/libnccl_on_mpi.a: $(if $(HAS_NCCL),$(call object,$(filter %_on_mpi.cc,$(SOURCES))))
-$(PROGRAMS_ON_CPU) $(MUTANT_PROGRAMS): $(STAND_INS)
+$(PROGRAMS_ON_CPU): $(STAND_INS)
 	$(call link,$(STAND_INS) $(CUDA_LINK))
 
 endif

@@ -1,9 +1,7 @@
-# CUDA on the CPU, a tool of its own. What it gives:
-#   $(call translated,FILE.cu ...)   objects, to be linked beside those that nvcc makes of the same files
-#   $(CUDA_ON_CPU)                   the machine, to be linked behind everything else instead of NVIDIA's runtime
-#   $(call mutable,FILE.cu ...)      the same objects, of kernels that can be changed in one place at a time; and
-#   $(MUTANTS)                       what does so, to be linked with the kernels' tests
-# What it takes: nvcc's object of a .cu file, with the PTX kept in $(BUILD)/cuda/FILE.
+# Build rules for running CUDA on the CPU. They provide:
+#   $(call translated,FILE.cu ...)   translated objects, to link together with nvcc's objects for the same files
+#   $(CUDA_ON_CPU)                   the emulator library, to link last in place of NVIDIA's runtime
+# They need nvcc's object for each .cu file, with the PTX kept in $(BUILD)/cuda/FILE.
 TOOL := kernels/cuda_on_cpu
 CUDA_ON_CPU := $(BUILD)/lib/libcuda_on_cpu.a
 PTX_TO_CPP  := $(BUILD)/bin/ptx_to_cpp
@@ -17,30 +15,19 @@ $(ON_CPU)/obj/%.ptx.cc: $(BUILD)/obj/%.cu.o $(PTX_TO_CPP)
 $(ON_CPU)/obj/%.ptx.o: $(ON_CPU)/obj/%.ptx.cc $(BUILD)/stamps/compile
 	$(say) PTX $*.cu
 	$(CXX) $(PTX_FLAGS) -MMD -MP -c $< -o $@
-
-# Asking everywhere which mutant is active takes g++ three times as long at -O2.
-mutable = $(patsubst %.cu,$(ON_CPU)/mutable/%.ptx.o,$(1))
-MUTANTS := $(call object,$(TOOL)/mutants/mutants_main.cc)
-$(ON_CPU)/mutable/%.ptx.cc: $(BUILD)/obj/%.cu.o $(PTX_TO_CPP)
-	mkdir -p $(@D)
-	$(PTX_TO_CPP) --mutants $(BUILD)/cuda/$*/$(notdir $*).ptx -o $@
-
-$(ON_CPU)/mutable/%.ptx.o: $(ON_CPU)/mutable/%.ptx.cc $(BUILD)/stamps/compile
-	$(say) MUTABLE $*.cu
-	$(CXX) $(patsubst -O2,-O1,$(PTX_FLAGS)) -MMD -MP -c $< -o $@
 .SECONDARY:
 
-# The tool itself. The translator is linked without the kernels: it is needed to make them.
+# The tool itself. The translator is linked without the kernels, because building them needs it.
 TOOL_SOURCES := $(filter $(TOOL)/%.cc,$(FILES))
 TRANSLATOR   := $(BUILD)/lib/libptx.a
 $(TRANSLATOR): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/translator/%,$(TOOL_SOURCES))))
-$(CUDA_ON_CPU): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/machine/% $(TOOL)/runtime/% $(TOOL)/mutants/%,$(TOOL_SOURCES))))
+$(CUDA_ON_CPU): $(call object,$(filter-out %_main.cc,$(filter $(TOOL)/machine/% $(TOOL)/runtime/%,$(TOOL_SOURCES))))
 $(PTX_TO_CPP): $(call object,$(TOOL)/translator/ptx_to_cpp_main.cc) $(TRANSLATOR)
 	$(say) LINK $@
 	mkdir -p $(@D)
 	$(CXX) $^ $(SANITIZERS) $(DEPS_LIB) -lfmt -o $@
 
-# Its tests, and what they run; the kernels never run on a GPU: PTX alone.
+# The tool's tests. Their kernels never run on a GPU, so only PTX is generated.
 TOOL_KERNELS := $(filter $(TOOL)/tests/%.cu,$(FILES))
 $(call object,$(TOOL_KERNELS)): private ARCHITECTURES = -gencode 'arch=compute_80,code=[compute_80]'
 TOOL_TESTS      := $(filter-out %_cuda_test.cc,$(filter %_test.cc,$(TOOL_SOURCES)))
@@ -54,7 +41,7 @@ $(TOOL_TEST_PROGRAMS): $(call object,kernels/device/device_cuda.cc) $(TRANSLATOR
 	$(CXX) $(filter %.o,$^) $(filter %.a,$^) $(GTEST) $(LIBS) -o $@
 tests: $(TOOL_TEST_PROGRAMS)
 
-# A program of anybody's: its .cu files by the rules above, compiled again whenever it is asked for, since OPTIONS may have changed.
+# A user's program. Its .cu files are always recompiled, since OPTIONS may have changed.
 CU_OBJECTS := $(call object,$(filter %.cu,$(abspath $(CU))))
 ON_CPU_PROGRAM := $(BUILD)/on_cpu/$(basename $(notdir $(firstword $(CU))))
 .PHONY: on-cpu compile-again
@@ -71,13 +58,13 @@ $(ON_CPU_PROGRAM): $(CU_OBJECTS) $(call translated,$(filter %.cu,$(abspath $(CU)
 	$(say) PROGRAM $@
 endif
 
-# Translated kernels beside the same loops in C++.
+# Benchmark of translated kernels against the same loops in C++.
 $(ON_CPU)/bin/speed: $(call object,$(TOOL)/tests/speed_main.cc $(TOOL)/tests/speed.cu kernels/device/device_cuda.cc) \
   $(call translated,$(TOOL)/tests/speed.cu) $(CUDA_ON_CPU)
 	$(say) LINK $@
 	mkdir -p $(@D)
 	$(CXX) $^ $(LIBS) -lpthread -o $@
 
-# Only the machine is worth optimising.
+# Only machine/ is worth optimising.
 THIN_CODE += $(filter-out $(TOOL)/machine/%,$(TOOL_SOURCES))
 $(call object,$(TOOL_TESTS) $(TOOL_CUDA_TESTS)): $(HEADERS_TESTS)

@@ -80,7 +80,4 @@ inline void write_parameter(void* to, T value) {
 inline uint64_t address_of(const void* host) { return reinterpret_cast<uint64_t>(host); }
 inline std::byte* pointer_to(uint64_t address) { return reinterpret_cast<std::byte*>(address); }
 
-/// Change of a comparison's bound by the two mutants `site` (+1) and `site` + 1 (-1).
-inline uint32_t bound_shift(uint32_t mutant, uint32_t site) { return mutant == site ? 1u : mutant == site + 1 ? ~0u : 0u; }
-
 }  // namespace skewbench::cuda_on_cpu

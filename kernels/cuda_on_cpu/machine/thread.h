@@ -159,19 +159,4 @@ struct RegisteredVariable {
   RegisteredVariable(const char* name, uint64_t bytes, const void* initial, uint64_t* address);
 };
 
-// --- mutants -------------------------------------------------------------------------------------------------------------
-// Code translated with --mutants asks here at each place that can be changed; see mutants/.
-
-struct MutationSite {
-  const char* kernel;
-  const char* kind;    ///< barrier | bound | stride | constant
-  const char* change;  ///< "removed", "+1", "-1", "x2"
-  const SourceLine* place;
-};
-
-/// The site that is changed in this process, by its global number; none: UINT32_MAX.
-extern uint32_t active_mutant;
-/// Called by static objects of translated files; returns the number of the first of these sites.
-uint32_t register_mutation_sites(const MutationSite* sites, uint32_t count);
-
 }  // namespace skewbench::cuda_on_cpu

@@ -30,7 +30,7 @@ std::string compare_reals(const std::string& comparison, const std::string& a, c
 /// The value of the half of a pair that starts at bit `shift`.
 std::string half_of(const std::string& pair, int shift) { return fmt::format("F16::value(uint16_t({} >> {}))", pair, shift); }
 
-/// What the comparison gives, with the mutants of an integer's bound.
+/// Returns the comparison as a C++ expression.
 std::string comparison(Emitter& emitter, const Instruction& instruction) {
   const Type type = instruction.type();
   std::string a = emitter.value(1, type), b = emitter.value(2, type);
@@ -39,8 +39,6 @@ std::string comparison(Emitter& emitter, const Instruction& instruction) {
     return compare_reals(instruction.choice("op"), a, b);
   }
   if (type == Type::f16) return compare_reals(instruction.choice("op"), half_of(a, 0), half_of(b, 0));
-  const std::string up = emitter.site("bound", "+1"), down = emitter.site("bound", "-1");
-  if (!up.empty()) b = fmt::format("{}({} + {}(bound_shift(mutant, {})))", cpp_type(type), b, bits_of(type) == 64 ? "int32_t" : "", up);
   return fmt::format("{} {} {}", a, ordered_operator(instruction.choice("op")), b);
 }
 

@@ -63,8 +63,7 @@ void emit_commit(Emitter& emitter, const Instruction&) { emitter.line("async_com
 void emit_wait(Emitter& emitter, const Instruction& instruction) {
   const std::string code =
       instruction.has("wait_all") ? "async_wait_all(thread);" : fmt::format("async_wait_group(thread, {});", emitter.value(0, Type::u32));
-  const std::string site = emitter.site("barrier", "removed");
-  emitter.line(site.empty() ? code : fmt::format("if (mutant != {}) {}", site, code));
+  emitter.line(code);
 }
 
 }  // namespace

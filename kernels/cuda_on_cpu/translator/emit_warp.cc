@@ -6,19 +6,13 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-/// Code that a mutant leaves out.
-void removable(Emitter& emitter, const std::string& code) {
-  const std::string site = emitter.site("barrier", "removed");
-  emitter.line(site.empty() ? code : fmt::format("if (mutant != {}) {}", site, code));
-}
-
 /// Number and thread count of a barrier; count 0: the whole block
 std::string barrier_operands(Emitter& emitter, size_t first, size_t end) {
   return fmt::format("thread, {}, {}", emitter.value(first, Type::u32), end > first + 1 ? emitter.value(first + 1, Type::u32) : "0");
 }
 
 void emit_barrier(Emitter& emitter, const Instruction& instruction) {
-  removable(emitter, fmt::format("barrier({}, {});", barrier_operands(emitter, 0, instruction.operands()), emitter.place()));
+  emitter.line(fmt::format("barrier({}, {});", barrier_operands(emitter, 0, instruction.operands()), emitter.place()));
 }
 
 void emit_barrier_arrive(Emitter& emitter, const Instruction&) {
@@ -35,7 +29,7 @@ void emit_barrier_reduce(Emitter& emitter, const Instruction& instruction) {
 }
 
 void emit_warp_barrier(Emitter& emitter, const Instruction&) {
-  removable(emitter, fmt::format("warp_barrier(thread, {}, {});", emitter.value(0, Type::u32), emitter.place()));
+  emitter.line(fmt::format("warp_barrier(thread, {}, {});", emitter.value(0, Type::u32), emitter.place()));
 }
 
 /// shfl.sync.mode d[|p], a, lane, clamp, mask

@@ -14,8 +14,8 @@ namespace skewbench::cuda_on_cpu::ptx {
 const std::vector<Row>& known_instructions() {
   static const std::vector<Row> all = [] {
     std::vector<Row> rows;
-    for (const auto story : {integer_rows, real_rows, compare_rows, convert_rows, memory_rows, control_rows, warp_rows, matrix_rows}) {
-      const std::vector<Row> more = story();
+    for (const auto group : {integer_rows, real_rows, compare_rows, convert_rows, memory_rows, control_rows, warp_rows, matrix_rows}) {
+      const std::vector<Row> more = group();
       rows.insert(rows.end(), more.begin(), more.end());
     }
     return rows;
@@ -98,7 +98,7 @@ std::string function_head(const Function& function) {
 }
 
 Emitter::Emitter(KernelContext& context, const Function& function)
-    : context_(context), function_(function), registers_(function), slice_(function) {
+    : context_(context), function_(function), registers_(function) {
   for (const Statement& statement : function.statements)
     if (statement.name.starts_with("atom.") && std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
         statement.operands.size() > 1 && statement.operands[1].is(Operand::Kind::address))
@@ -130,7 +130,6 @@ std::string Emitter::emit() {
 void Emitter::emit_head() {
   code_ += function_.entry ? "void body(Thread& thread, const std::byte* parameters) {\n" : function_head(function_) + " {\n";
   line("const Memory memory(thread);");
-  if (context_.is_mutable) line("const uint32_t mutant = active_mutant - first_site;");
 }
 
 void Emitter::emit_variables() {
@@ -185,7 +184,6 @@ void Emitter::emit_statement(size_t index) {
     return count_block(index + 1);
   }
   statement_ = &statement;
-  index_ = index;
   place_ = -1;
   const auto [begin, end] = patterns().equal_range(statement.words[0]);
   for (auto known = begin; known != end; ++known) {
@@ -241,13 +239,6 @@ std::string Emitter::place() {
     context_.places.push_back(*statement_);
   }
   return fmt::format("places + {}", place_);
-}
-
-std::string Emitter::site(const char* kind, const char* change) {
-  if (!context_.is_mutable) return "";
-  place();
-  context_.sites.push_back({kind, change, static_cast<size_t>(place_)});
-  return std::to_string(context_.sites.size() - 1);
 }
 
 void Emitter::line(const std::string& code) { code_ += fmt::format("  {}\n", code); }

@@ -10,7 +10,6 @@
 
 #include "kernels/cuda_on_cpu/translator/patterns.h"
 #include "kernels/cuda_on_cpu/translator/registers.h"
-#include "kernels/cuda_on_cpu/translator/strides.h"
 
 namespace skewbench::cuda_on_cpu::ptx {
 
@@ -22,10 +21,8 @@ struct KernelContext {
   uint32_t static_shared_bytes = 0;
   std::unordered_map<std::string, const Variable*> globals;  ///< .global and .const
   std::unordered_map<std::string, const Function*> functions;
-  bool is_mutable = false;  ///< asks at run time, at each site, whether it is the one that is changed
 
   std::vector<Statement> places;  ///< the statements that become the kernel's table of SourceLine
-  std::vector<Site> sites;        ///< where a mutable kernel can be changed
 };
 
 class Emitter {
@@ -49,9 +46,6 @@ class Emitter {
   /// Pointer into the kernel's table of places, to the current instruction.
   std::string place();
   void line(const std::string& code);
-
-  /// A number for a change of the current instruction; an empty string where the kernel is not mutable.
-  std::string site(const char* kind, const char* change);
 
   /// Whether a compare-and-swap of this function has the same address operand.
   bool is_swapped(const Operand& address) const;
@@ -77,11 +71,9 @@ class Emitter {
   KernelContext& context_;
   const Function& function_;
   const RegisterTypes registers_;
-  const AddressSlice slice_;
   std::vector<const Operand*> swapped_;  // address operands of compare-and-swap
   std::string code_;
   const Statement* statement_ = nullptr;
-  size_t index_ = 0;
   int place_ = -1;
 };
 

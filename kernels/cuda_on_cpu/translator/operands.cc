@@ -40,15 +40,7 @@ std::string integer_literal(uint64_t bits, Type type) {
   }
 }
 
-std::string Emitter::value(size_t i, Type type) {
-  const Operand& operand = statement_->operands[i];
-  const uint64_t unit = context_.is_mutable ? slice_.stride(index_, i) : 0;
-  const std::string plain = value(operand, type);
-  if (unit == 0 || !is_integer(type)) return plain;
-  const std::string number = site("stride", fmt::format("+{}", unit).c_str());
-  if (number.empty()) return plain;
-  return fmt::format("{}({} + (mutant == {} ? {} : 0))", cpp_type(type), plain, number, unit);
-}
+std::string Emitter::value(size_t i, Type type) { return value(statement_->operands[i], type); }
 
 std::string Emitter::value(const Operand& operand, Type type) {
   switch (operand.kind) {
@@ -75,18 +67,8 @@ std::string Emitter::value(const Operand& operand, Type type) {
 }
 
 std::string Emitter::constant(uint64_t bits, Type type, Type wanted) {
-  if (type == Type::none) {
-    if (!is_real(wanted)) return integer_literal(bits, wanted);
-    return real_literal(bits, wanted);
-  }
-  if (bits_of(type) != bits_of(wanted)) fail("a constant of another width");
-  if (!is_real(wanted)) return integer_literal(bits, wanted);
-  const std::string plain = real_literal(bits, type);
-  const double v = type == Type::f32 ? double{std::bit_cast<float>(static_cast<uint32_t>(bits))} : std::bit_cast<double>(bits);
-  const std::string number = site("constant", v == 0 ? "0 becomes 1" : std::isfinite(v) ? "x2" : "becomes 0");
-  if (number.empty()) return plain;
-  const std::string changed = v == 0 ? "1" : std::isfinite(v) ? fmt::format("2 * {}", plain) : "0";
-  return fmt::format("(mutant == {} ? {} : {})", number, changed, plain);
+  if (type != Type::none && bits_of(type) != bits_of(wanted)) fail("a constant of another width");
+  return is_real(wanted) ? real_literal(bits, wanted) : integer_literal(bits, wanted);
 }
 
 std::string Emitter::special(const std::string& name, Type type) {
@@ -142,10 +124,7 @@ std::string Emitter::address(size_t i) {
   const bool narrow = base.is(Operand::Kind::register_) && bits_of(registers_.type(base.index)) == 32;
   const std::string start = narrow ? fmt::format("uint64_t({})", value(base, Type::u32)) : value(base, Type::u64);
   if (operand.offset == 0) return start;
-  const uint64_t unit = context_.is_mutable ? slice_.stride(index_, i) : 0;
-  const std::string number = unit == 0 ? "" : site("stride", fmt::format("+{}", unit).c_str());
-  if (number.empty()) return fmt::format("{} + {}", start, operand.offset);
-  return fmt::format("{} + (mutant == {} ? {} : {})", start, number, operand.offset + static_cast<int64_t>(unit), operand.offset);
+  return fmt::format("{} + {}", start, operand.offset);
 }
 
 std::string Emitter::parameter_pointer(const Operand& operand) {

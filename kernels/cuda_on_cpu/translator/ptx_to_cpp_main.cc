@@ -1,7 +1,7 @@
-// ptx_to_cpp [--mutants] FILE.ptx -o FILE.cc
+// ptx_to_cpp FILE.ptx -o FILE.cc
 //
 // Translates what nvcc wrote into C++ that runs on the machine of this folder. What it does not know ends it with exit code 1
-// and the line of the PTX. --mutants: kernels that can be changed in one place at a time, at run time (mutants/).
+// and the line of the PTX.
 #include <cstdio>
 #include <exception>
 #include <fstream>
@@ -16,13 +16,11 @@ using namespace skewbench::cuda_on_cpu;
 
 struct Arguments {
   std::string from, to;
-  bool is_mutable = false;
 };
 
 bool parse_arguments(const std::vector<std::string>& words, Arguments& into) {
   for (size_t i = 0; i < words.size(); ++i) {
-    if (words[i] == "--mutants") into.is_mutable = true;
-    else if (words[i] == "-o" && i + 1 < words.size()) into.to = words[++i];
+    if (words[i] == "-o" && i + 1 < words.size()) into.to = words[++i];
     else if (into.from.empty() && !words[i].starts_with('-')) into.from = words[i];
     else return false;
   }
@@ -42,12 +40,12 @@ void write_file(const std::string& path, const std::string& text) {
 int main(int count, char** words) {
   Arguments arguments;
   if (!parse_arguments({words + 1, words + count}, arguments)) {
-    std::fprintf(stderr, "usage: ptx_to_cpp [--mutants] FILE.ptx -o FILE.cc\n");
+    std::fprintf(stderr, "usage: ptx_to_cpp FILE.ptx -o FILE.cc\n");
     return 2;
   }
   try {
     const ptx::Module module = ptx::parse(ptx::read_file(arguments.from), arguments.from);
-    write_file(arguments.to, ptx::translate(module, arguments.is_mutable));
+    write_file(arguments.to, ptx::translate(module));
     return 0;
   } catch (const std::exception& error) {
     std::fprintf(stderr, "%s\n", error.what());

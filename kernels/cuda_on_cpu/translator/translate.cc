@@ -122,15 +122,6 @@ std::string emit_places(const KernelContext& context) {
   return code + "};\n";
 }
 
-std::string emit_sites(const KernelContext& context) {
-  if (!context.is_mutable) return "";
-  std::string code = fmt::format("const MutationSite sites[{}] = {{\n", context.sites.size() + 1);
-  for (const Site& site : context.sites)
-    code +=
-        fmt::format("  {{{}, {}, {}, places + {}}},\n", quoted(context.kernel.name), quoted(site.kind), quoted(site.change), site.place);
-  return code + fmt::format("}};\nconst uint32_t first_site = register_mutation_sites(sites, {});\n", context.sites.size());
-}
-
 std::string emit_registration(const KernelContext& context) {
   std::string code = fmt::format("constexpr Parameter parameter_list[{}] = {{", context.kernel.parameters.size() + 1);
   for (const Variable& parameter : context.kernel.parameters)
@@ -140,15 +131,13 @@ std::string emit_registration(const KernelContext& context) {
                             context.kernel.max_threads);
 }
 
-std::string emit_kernel(const Module& module, const Function& kernel, size_t number, bool is_mutable) {
+std::string emit_kernel(const Module& module, const Function& kernel, size_t number) {
   KernelContext context{.module = module,
                         .kernel = kernel,
                         .shared_offsets = {},
                         .globals = {},
                         .functions = {},
-                        .is_mutable = is_mutable,
-                        .places = {},
-                        .sites = {}};
+                        .places = {}};
   for (const Variable& variable : module.variables)
     if (variable.space != Variable::Space::shared) context.globals[variable.name] = &variable;
   for (const Function& function : module.functions)
@@ -164,13 +153,13 @@ std::string emit_kernel(const Module& module, const Function& kernel, size_t num
     if (!(*function)->entry) heads += function_head(**function) + ";\n";
     bodies += fmt::format("\n{}", Emitter(context, **function).emit());
   }
-  return fmt::format("// {}\nnamespace kernel_{} {{\n{}{}{}{}{}}}  // namespace kernel_{}\n\n", kernel.name, number, emit_places(context),
-                     emit_sites(context), heads, bodies, emit_registration(context), number);
+  return fmt::format("// {}\nnamespace kernel_{} {{\n{}{}{}{}}}  // namespace kernel_{}\n\n", kernel.name, number, emit_places(context),
+                     heads, bodies, emit_registration(context), number);
 }
 
 }  // namespace
 
-std::string translate(const Module& module, bool is_mutable) {
+std::string translate(const Module& module) {
   std::string code = fmt::format(
       "// Translated from {}.\n#include \"kernels/cuda_on_cpu/machine/instructions.h\"\n\nusing namespace "
       "skewbench::cuda_on_cpu;\n\nnamespace {{\n\n",
@@ -184,7 +173,7 @@ std::string translate(const Module& module, bool is_mutable) {
   }
   size_t number = 0;
   for (const Function& function : module.functions)
-    if (function.entry && function.defined) code += emit_kernel(module, function, number++, is_mutable);
+    if (function.entry && function.defined) code += emit_kernel(module, function, number++);
   return code + "}  // namespace\n";
 }
 

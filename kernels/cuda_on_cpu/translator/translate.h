@@ -19,8 +19,7 @@ Module parse(std::string_view text, const std::string& path);
 /// The whole of a file; Error where it cannot be read.
 std::string read_file(const std::string& path);
 
-/// A mutable program asks at run time which place of its kernels is changed: that costs comparisons, and much of the compiler's time.
-/// Throws Error.
-std::string translate(const Module& module, bool is_mutable);
+/// Returns the C++ source for a module. Throws Error.
+std::string translate(const Module& module);
 
 }  // namespace skewbench::cuda_on_cpu::ptx
