@@ -1,10 +1,10 @@
-"""What a GPU's documented limits say about a kernel without running it: occupancy, and the least time it can take.
+"""Predicts a kernel's occupancy and minimum run time from a GPU's documented limits (gpus.toml).
 
-The numbers are in gpus.toml. A prediction is the largest of four lower bounds, so a kernel can only be slower:
-  memory   the bytes that any version must move, at the peak of the device's memory
-  L1       the bytes that the threads ask for, at what all first-level caches deliver together
-  compute  the operations, at the peak of the units that do them
-  issue    the instructions, at one a clock and scheduler
+The predicted time is the largest of four lower bounds, so a kernel can only be slower:
+  memory   the bytes that any version must move, at peak device memory bandwidth
+  L1       the bytes that the threads request, at the combined bandwidth of all L1 caches
+  compute  the FLOPs, at the peak rate of the units that execute them
+  issue    the instructions, at one per clock and scheduler
 """
 
 from dataclasses import dataclass
@@ -30,11 +30,11 @@ def round_up(value, unit):
 class Occupancy:
     warps: int
     share: float
-    limit: str  # what allows no more: warps, blocks, registers, shared memory
+    limit: str  # the limiting resource: warps, blocks, registers or shared memory
 
 
 def occupancy(gpu, threads, registers, shared):
-    """Of blocks of so many threads, registers a thread and bytes of shared memory a block, static and dynamic."""
+    """Returns the occupancy for `threads` per block, `registers` per thread and `shared` bytes per block (static plus dynamic)."""
     warps = round_up(threads, WARP) // WARP
     by = {"warps": gpu["max_warps"] // warps, "blocks": gpu["max_blocks"]}
     if registers:
@@ -52,11 +52,11 @@ class Prediction:
     bound: str
 
 
-def predict(gpu, least_bytes, asked_bytes, flops, thread_instructions, uses_tensor_cores):
+def predict(gpu, least_bytes, requested_bytes, flops, thread_instructions, uses_tensor_cores):
     clocks = gpu["multiprocessors"] * gpu["clock_hz"]
     bounds = {
         "memory": least_bytes / gpu["memory_bytes_per_second"],
-        "L1": asked_bytes / (clocks * gpu["l1_bytes_per_clock"]),
+        "L1": requested_bytes / (clocks * gpu["l1_bytes_per_clock"]),
         "compute": flops / gpu["tf32_flops" if uses_tensor_cores else "float32_flops"],
         "issue": thread_instructions / WARP / (clocks * gpu["schedulers"]),
     }

@@ -1,5 +1,5 @@
-// AG News (Zhang, Zhao and LeCun, 2015) as counts of hashed words. The papers fine-tune DistilBERT on it, which reads words in their
-// order; these counts are for the networks that are here.
+// Loads AG News (Zhang, Zhao and LeCun, 2015) as a hashed bag of words. The papers fine-tune DistilBERT, which uses word order. Word counts
+// suit the models in this suite.
 #include <filesystem>
 
 #include "kernels/base/error.h"
@@ -11,7 +11,7 @@
 namespace skewbench::partitions {
 namespace {
 
-constexpr std::size_t kCells = 4096;
+constexpr std::size_t kHashBuckets = 4096;
 constexpr int kClasses = 4;
 
 void count_words(const std::string& text, std::byte* cells) {
@@ -24,7 +24,7 @@ void count_words(const std::string& text, std::byte* cells) {
       hash = (hash ^ static_cast<uint32_t>(is_capital ? c - 'A' + 'a' : c)) * kPrime;
       in_word = true;
     } else if (in_word) {
-      std::byte& cell = cells[hash % kCells];
+      std::byte& cell = cells[hash % kHashBuckets];
       if (cell != std::byte{255}) cell = static_cast<std::byte>(std::to_integer<int>(cell) + 1);
       hash = kStart;
       in_word = false;
@@ -37,7 +37,7 @@ Split load_news(const std::string& path) {
   const std::string text = file.read_text();
   Split split;
   std::size_t at = 0;
-  const auto refuse = [&](const char* what) { fail("{} {} at news {}", file.path(), what, split.count); };
+  const auto reject = [&](const char* what) { fail("{} {} at record {}", file.path(), what, split.count); };
   const auto next_field = [&] {
     std::string field;
     if (text[at] != '"') {
@@ -46,8 +46,8 @@ Split load_news(const std::string& path) {
       return field;
     }
     for (++at;; ++at) {
-      if (at >= text.size()) refuse("ends within a field");
-      if (text[at] == '"' && text[++at] != '"') return field;  // behind the last character stands a zero
+      if (at >= text.size()) reject("ends within a field");
+      if (text[at] == '"' && text[++at] != '"') return field;  // text[size()] is '\0'
       field += text[at];
     }
   };
@@ -55,17 +55,17 @@ Split load_news(const std::string& path) {
   while ((at = text.find_first_not_of(" \t\r\n", at)) != text.npos) {
     const std::string label = next_field();
     if (label.size() != 1 || label[0] < '1' || label[0] > '0' + kClasses)
-      fail("{} holds class '{}' at news {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)), split.count, kClasses);
+      fail("{} holds class '{}' at record {}, expected 1 to {}", file.path(), escaped_line(label.substr(0, 20)), split.count, kClasses);
     split.labels.push_back(label[0] - '1');
-    split.samples.resize(split.samples.size() + kCells);
+    split.samples.resize(split.samples.size() + kHashBuckets);
     for (int i = 0; i < 2; ++i) {
-      if (text[at++] != ',') refuse("has less than three fields");
-      count_words(next_field(), split.samples.data() + split.samples.size() - kCells);
+      if (text[at++] != ',') reject("has fewer than three fields");
+      count_words(next_field(), split.samples.data() + split.samples.size() - kHashBuckets);
     }
-    if (at < text.size() && text[at] != '\r' && text[at] != '\n') refuse("has more than three fields");
+    if (at < text.size() && text[at] != '\r' && text[at] != '\n') reject("has more than three fields");
     ++split.count;
   }
-  REQUIRE(split.count > 0, "{} holds no news", file.path());
+  REQUIRE(split.count > 0, "{} holds no records", file.path());
   return split;
 }
 
@@ -75,8 +75,7 @@ Dataset load_ag_news(const std::string& directory) {
   const std::string advice = "get ag_news_csv through the link at github.com/zhangxiangxiao/Crepe";
   const auto folder = find_dataset({"ag_news", "train.csv", {"ag_news_csv"}, advice}, directory);
   Dataset dataset;
-  dataset.name = "ag_news";
-  dataset.shape = {SampleType::u8, {1, kCells, 1}};
+  dataset.shape = {SampleType::u8, {1, kHashBuckets, 1}};
   dataset.classes = kClasses;
   dataset.source = folder.string();
   dataset.train = load_news(find_data_file(folder, "train.csv"));

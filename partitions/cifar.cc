@@ -11,7 +11,7 @@ namespace {
 constexpr int64_t kSide = 32, kChannels = 3, kPlane = kSide * kSide;
 constexpr int kTrainFiles = 5;
 
-// A record: `labels` bytes, the last of which is the class, then the planes.
+// A record is `labels` label bytes, the last of which is the class, followed by the colour planes.
 void append_file(const std::filesystem::path& path, int64_t records, int64_t labels, int classes, Split& split) {
   const int64_t record_bytes = labels + kChannels * kPlane;
   InputFile file(find_data_file(path.parent_path(), path.filename()));
@@ -39,9 +39,8 @@ std::filesystem::path find_cifar(const std::string& directory, const std::string
   return find_dataset({name, file, {name + "-batches-bin", name + "-binary", "cifar"}, advice}, directory);
 }
 
-Dataset start(const std::string& name, const std::filesystem::path& folder, int classes, int64_t records) {
+Dataset empty_cifar(const std::filesystem::path& folder, int classes, int64_t records) {
   Dataset dataset;
-  dataset.name = name;
   dataset.shape = {SampleType::u8, {kSide, kSide, kChannels}};
   dataset.classes = classes;
   dataset.source = folder.string();
@@ -54,7 +53,7 @@ Dataset start(const std::string& name, const std::filesystem::path& folder, int 
 
 Dataset load_cifar10(const std::string& directory, int64_t records) {
   const auto folder = find_cifar(directory, "cifar10", "data_batch_1.bin");
-  Dataset dataset = start("cifar10", folder, 10, records);
+  Dataset dataset = empty_cifar(folder, 10, records);
   for (int i = 1; i <= kTrainFiles; ++i) append_file(folder / fmt::format("data_batch_{}.bin", i), records, 1, 10, dataset.train);
   append_file(folder / "test_batch.bin", records, 1, 10, dataset.test);
   return dataset;
@@ -62,7 +61,7 @@ Dataset load_cifar10(const std::string& directory, int64_t records) {
 
 Dataset load_cifar100(const std::string& directory, int64_t records) {
   const auto folder = find_cifar(directory, "cifar100", "train.bin");
-  Dataset dataset = start("cifar100", folder, 100, records);
+  Dataset dataset = empty_cifar(folder, 100, records);
   append_file(folder / "train.bin", kTrainFiles * records, 2, 100, dataset.train);
   append_file(folder / "test.bin", records, 2, 100, dataset.test);
   return dataset;

@@ -21,7 +21,7 @@ std::string letters_and_digits(const std::string& name) {
   return kept;
 }
 
-/// Sorted; empty if the folder cannot be listed.
+/// Returns the sorted names, or none if the folder cannot be listed.
 std::vector<std::string> visible_entries(const fs::path& folder) {
   std::vector<std::string> names;
   std::error_code ignored;
@@ -31,7 +31,7 @@ std::vector<std::string> visible_entries(const fs::path& folder) {
   return names;
 }
 
-/// Appends `folder` and the set's folders below it.
+/// Appends `folder` and the subfolders that may contain the dataset.
 void add_candidate_folders(const DatasetLayout& layout, const fs::path& folder, int depth, std::vector<fs::path>& candidates) {
   candidates.push_back(folder);
   if (depth == 0) return;
@@ -42,7 +42,7 @@ void add_candidate_folders(const DatasetLayout& layout, const fs::path& folder, 
   }
 }
 
-/// The folder with its first entries. Those whose names resemble the set's come first.
+/// Describes a folder and its first entries for an error message. Names that resemble the dataset's come first.
 std::string folder_with_entries(const fs::path& folder, const std::string& set) {
   constexpr std::size_t kShown = 8;
   std::error_code error;
@@ -54,7 +54,7 @@ std::string folder_with_entries(const fs::path& folder, const std::string& set) 
     names[kShown] = fmt::format("{} more", names.size() - kShown);
     names.resize(kShown + 1);
   }
-  return fmt::format("{} ({}{})", folder.string(), names.empty() ? "empty" : "holds ", fmt::join(names, ", "));
+  return fmt::format("{} ({}{})", folder.string(), names.empty() ? "empty" : "contains ", fmt::join(names, ", "));
 }
 
 }  // namespace
@@ -99,7 +99,9 @@ fs::path find_dataset(const DatasetLayout& layout, const std::string& data) {
     if (fs::is_regular_file(find_data_file(folder, layout.file), ignored)) return folder;
     searched.push_back(data.empty() && !fs::exists(folder, ignored) ? folder.string() : folder_with_entries(folder, layout.name));
   }
-  fail("{} of {} is missing in {}: name its folder with --data, or {}", layout.file, layout.name, fmt::join(searched, ", "), layout.advice);
+  // jobs/campaign_run.py parses this message.
+  fail("{} of {} is missing in {}: specify its folder with --data, or {}", layout.file, layout.name, fmt::join(searched, ", "),
+       layout.advice);
 }
 
 }  // namespace skewbench::partitions

@@ -1,4 +1,4 @@
-// Finds the files of public data sets under the names and in the folders that downloads and other libraries give them.
+// Finds the files of public datasets, accepting the file and folder names that downloads and other libraries use.
 // Names are compared by their letters and digits in lower case, so FashionMNIST matches fashion-mnist.
 #pragma once
 
@@ -13,16 +13,16 @@ namespace skewbench::partitions {
 std::vector<std::filesystem::path> dataset_places();
 
 struct DatasetLayout {
-  std::string name;                  ///< value of --dataset, and a folder that the search enters
-  std::string file;                  ///< a file that marks the set's folder
-  std::vector<std::string> folders;  ///< further folders that the search enters
-  std::string advice;                ///< how to get the set
+  std::string name;                  ///< value of --dataset; also a subfolder to search
+  std::string file;                  ///< a file that identifies the dataset's folder
+  std::vector<std::string> folders;  ///< other subfolders to search
+  std::string advice;                ///< how to get the dataset
 };
 
-/// Returns the set's folder at or below `data`, or below dataset_places() if `data` is empty. The error names what is there instead.
+/// Returns the dataset's folder at or below `data`, or below dataset_places() if `data` is empty. The error lists what was found.
 std::filesystem::path find_dataset(const DatasetLayout& layout, const std::string& data);
 
-/// Returns the file `name` of a folder, which may end in .gz or lie in a folder of its own name; folder / name if there is none.
+/// Finds the file `name`, which may end in .gz or be in a subfolder of the same name. Falls back to folder / name.
 std::string find_data_file(const std::filesystem::path& folder, const std::string& name);
 
 }  // namespace skewbench::partitions

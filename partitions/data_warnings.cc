@@ -9,7 +9,7 @@
 namespace skewbench::partitions {
 namespace {
 
-/// Up to 256 evenly spaced images, since a set may be larger than memory.
+/// Returns up to 256 evenly spaced images, since a dataset may be larger than memory.
 std::vector<std::string_view> spaced_images(const Split& split, const SampleShape& shape, int64_t count) {
   std::vector<std::string_view> images;
   for (int64_t i = 0; i < count; i += 1 + count / 256)

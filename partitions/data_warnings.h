@@ -8,7 +8,7 @@
 
 namespace skewbench::partitions {
 
-/// Returns a sentence for each property of a `file:` data set that is valid but probably a mistake; nothing for other sets.
+/// Returns a warning for each property of a `file:` dataset that is valid but probably a mistake. Other datasets get none.
 std::vector<std::string> data_warnings(const Dataset& dataset);
 
 }  // namespace skewbench::partitions

@@ -9,12 +9,11 @@
 #include "kernels/base/error.h"
 #include "partitions/loaders.h"
 #include "partitions/partition.h"
-#include "partitions/sampler.h"
 
 namespace skewbench::partitions {
 namespace {
 
-// Exact sums of the bytes, so the order of summation does not matter. Of more than 1 GiB a sample in so many is read.
+// Sums are exact integers, so their order does not matter. Datasets over 1 GiB are subsampled with a fixed stride.
 void measure_channels(Dataset& dataset) {
   const auto channels = static_cast<std::size_t>(dataset.shape.dims[2]);
   std::vector<uint64_t> sum(channels), sum_of_squares(channels);
@@ -47,7 +46,6 @@ int64_t element_bytes(SampleType type) {
   switch (type) {
     case SampleType::u8: return 1;
     case SampleType::f32: return 4;
-    case SampleType::i32: return 4;
     case SampleType::f64: return 8;
   }
   fail("sample type {} does not exist", static_cast<int>(type));
@@ -74,7 +72,7 @@ Dataset load_dataset(const std::string& name, const std::string& data_dir, uint6
 
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
   Split& train = dataset.train;
-  REQUIRE(count >= 1 && count < train.count, "{} samples cannot be held out of the {} of {}", count, train.count, dataset.name);
+  REQUIRE(count >= 1 && count < train.count, "cannot hold out {} of the {} training samples of {}", count, train.count, dataset.name);
   const std::vector<int64_t> held = balanced_subset(train.labels, dataset.classes, count, seed);
   const auto label = [&](int64_t i) { return train.labels[static_cast<std::size_t>(i)]; };
   const SampleShape from = dataset.train_shape();
@@ -98,7 +96,7 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
     if (!train.groups.empty()) groups.push_back(train.groups[static_cast<std::size_t>(i)]);
   }
   train.count = std::ssize(rest);
-  train.places = std::move(rest);  // of a set that was loaded, which has none yet
+  train.places = std::move(rest);  // a freshly loaded dataset has none to compose with
   train.labels = std::move(labels);
   train.groups = std::move(groups);
   dataset.test = std::move(test);
@@ -106,13 +104,13 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
 
 std::vector<Named> list_datasets() {
   return {
-      {"fashion_mnist", "60,000 + 10,000 images of clothes, 28x28x1, 10 classes: gzipped or plain IDX files"},
+      {"fashion_mnist", "60,000 + 10,000 clothing images, 28x28x1, 10 classes (IDX files, gzipped or plain)"},
       {"cifar10", "50,000 + 10,000 photographs, 32x32x3, 10 classes: 'make data DATASET=cifar10' downloads them"},
       {"cifar100", "50,000 + 10,000 photographs, 32x32x3, 100 classes: 'make data DATASET=cifar100' downloads them"},
-      {"ag_news", "120,000 + 7,600 news in 4 classes as counts of hashed words, 1x4096x1, for mlp and logistic: train.csv and test.csv"},
-      {"file:PATH", "your own images: an HDF5 file, of build/bin/prepare or written as partitions/README.md shows"},
+      {"ag_news", "120,000 + 7,600 articles as hashed word counts, 1x4096x1, 4 classes, for mlp and logistic (train.csv, test.csv)"},
+      {"file:PATH", "your own images in an HDF5 file (see partitions/own_images.md)"},
       {"synthetic:HxWxC,CLASSES,TRAIN,TEST",
-       fmt::format("smooth patterns with noise, made up from the seed; without a recipe {}", kSyntheticRecipe)},
+       fmt::format("smooth patterns with noise, generated from the seed; default {}", kSyntheticRecipe)},
   };
 }
 

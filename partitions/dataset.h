@@ -1,4 +1,4 @@
-// Labelled samples: Fashion-MNIST, CIFAR, AG News, a user's and synthetic images, checked when they are read.
+// Labelled datasets: Fashion-MNIST, CIFAR, AG News, user images and synthetic images. Files are validated on loading.
 #pragma once
 
 #include <cstddef>
@@ -14,12 +14,12 @@
 
 namespace skewbench::partitions {
 
-enum class SampleType { u8, f32, f64, i32 };
+enum class SampleType { u8, f32, f64 };
 
-/// Bytes of one element.
+/// Returns the size of one element in bytes.
 int64_t element_bytes(SampleType type);
 
-/// What one sample is. Images are H, W, C, channel fastest; every dimension is positive.
+/// Type and dimensions of one sample. Images are H, W, C with the channel varying fastest. All dimensions are positive.
 struct SampleShape {
   SampleType type = SampleType::u8;
   std::vector<int64_t> dims;
@@ -30,15 +30,15 @@ struct SampleShape {
 
 /// `count` samples, and one label in [0, classes) for each.
 struct Split {
-  AlignedVector<std::byte> samples;             ///< one after the other without padding
-  std::shared_ptr<const MappedSamples> file{};  ///< or they lie here, and `samples` is empty
-  std::vector<int64_t> places{};                ///< of the samples among those; empty: all of them, in their order
+  AlignedVector<std::byte> samples;             ///< contiguous, without padding
+  std::shared_ptr<const MappedSamples> file{};  ///< if set, holds the samples instead of `samples`
+  std::vector<int64_t> places{};                ///< storage index of each sample; empty means the identity
   std::vector<int32_t> labels;
-  std::vector<int64_t> groups{};   ///< who or what each is of, any numbers; empty: unknown
-  std::vector<int32_t> workers{};  ///< of test samples: who is asked about each; empty: everybody about all
+  std::vector<int64_t> groups{};   ///< arbitrary group id of each sample; empty if unknown
+  std::vector<int32_t> workers{};  ///< worker that evaluates each test sample; if empty, all workers evaluate all
   int64_t count = 0;
 
-  /// All that lie there.
+  /// Returns all stored samples, ignoring `places`.
   std::span<const std::byte> bytes() const { return file ? file->bytes() : samples; }
 
   /// First byte of sample i, 0 <= i < count.
@@ -49,13 +49,13 @@ struct Split {
 
 struct Dataset {
   std::string name;   ///< as the user typed it
-  SampleShape shape;  ///< what a network takes, and of every test sample
+  SampleShape shape;  ///< shape of the model's input and of the test samples
   int classes = 0;
   std::string source;  ///< the directory that was read, or the recipe of generated data, seed included
   Split train, test;
   /// Per channel over the training set, in 0 .. 255 units; empty unless the samples are u8 images.
   std::vector<double> channel_mean, channel_std;
-  /// H, W, C of the training images where they are larger than `shape`: they are cut to it when they are drawn.
+  /// H, W, C of the training images if they are larger than `shape`. They are cropped when a batch is drawn.
   std::vector<int64_t> larger{};
   /// [worker]: numbers that each tells worker 0 before training, and what it answers; empty: nothing.
   std::vector<std::vector<float>> told{}, answers{};
@@ -65,17 +65,17 @@ struct Dataset {
 
 /// Loads "fashion_mnist", "cifar10", "cifar100", "ag_news", "file:PATH", "synthetic" or "synthetic:HxWxC,CLASSES,TRAIN,TEST".
 ///
-/// `data_dir` is where the files are; empty means the folders of dataset_places() in data_folder.h. `seed`
-/// matters to synthetic data only. Throws one sentence for an unknown name, and for a file that is missing, truncated,
-/// too long, corrupt, of the wrong kind, or holds a label out of range: which file, what was found, what was expected.
+/// `data_dir` is the folder of the files. If it is empty, dataset_places() in data_folder.h is searched. `seed` affects only synthetic
+/// data. Throws for an unknown name and for a file that is missing, truncated, too long, corrupt, in the wrong format or has a label out of
+/// range. The message gives the file, the value found and the value expected.
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);
 
-/// `count` samples leave the training set, as many of each class as can be, chosen by `seed`, and replace the test set: for
-/// choices that the test set must not see. Of larger images the centre is evaluated. The means and deviations of the channels stay those
-/// of all. Refuses to leave no sample.
+/// Replaces the test set with a validation set of `count` samples removed from the training set. They are chosen by `seed` and balanced by
+/// class as far as possible. Larger images are centre-cropped. Channel means and standard deviations are not recomputed. Throws if no
+/// training sample would remain.
 void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
 
-/// Every name that load_dataset knows, with a sentence.
+/// Returns the names that load_dataset() accepts, with descriptions.
 std::vector<Named> list_datasets();
 
 }  // namespace skewbench::partitions

@@ -39,7 +39,7 @@ std::string idx_labels(uint32_t count) {
   return bytes;
 }
 
-// A small, sound folder of IDX files: 20 training images gzipped, 10 test images not.
+// Writes small, valid IDX files: 20 gzipped training images and 10 plain test images.
 void write_idx(const TemporaryFolder& folder) {
   folder.write("train-images-idx3-ubyte.gz", gzip(idx_images(20)));
   folder.write("train-labels-idx1-ubyte.gz", gzip(idx_labels(20)));
@@ -65,10 +65,10 @@ TEST(FashionMnist, ReadsGzippedAndPlainFiles) {
 struct BadFile {
   const char* name;
   std::string bytes;
-  std::string expected;  // part of the sentence, which also names the file
+  std::string expected;  // substring of the message, which must also name the file
 };
 
-TEST(FashionMnist, RefusesEachBadFileWithItsName) {
+TEST(FashionMnist, RejectsEachBadFileWithItsName) {
   const std::string images = idx_images(20), labels = idx_labels(20);
   std::string bad_label = labels, bad_bits = gzip(images);
   bad_label[8 + 4] = 10;
@@ -97,13 +97,13 @@ TEST(FashionMnist, RefusesEachBadFileWithItsName) {
     write_idx(folder);
     const std::string path = folder.write(bad.name, bad.bytes);
     const std::string message = error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); });
-    EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; said: " << message;
+    EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; got: " << message;
     EXPECT_NE(message.find(path), std::string::npos) << message;
     EXPECT_EQ(message.find('\n'), std::string::npos) << message;
   }
 }
 
-TEST(FashionMnist, RefusesWhatIsMissing) {
+TEST(FashionMnist, RejectsMissingFiles) {
   TemporaryFolder folder;
   write_idx(folder);
   std::filesystem::remove(folder.path("train-labels-idx1-ubyte.gz"));
@@ -126,7 +126,7 @@ TEST(FashionMnist, PublishedFiles) {
   }
   EXPECT_EQ(dataset.train.labels[0], 9);  // an ankle boot
   EXPECT_EQ(fingerprint({dataset.train.sample(0, dataset.shape), 784}), 143542503853003576u);
-  EXPECT_NEAR(dataset.channel_mean[0] / 255, 0.2860, 5e-5);  // the constants that other loaders carry
+  EXPECT_NEAR(dataset.channel_mean[0] / 255, 0.2860, 5e-5);  // the constants that other loaders hard-code
   EXPECT_NEAR(dataset.channel_std[0] / 255, 0.3530, 5e-5);
 }
 
@@ -149,7 +149,7 @@ void write_cifar(const TemporaryFolder& folder, const std::string& prefix = "") 
   folder.write(prefix + "test_batch.bin", cifar_file(6));
 }
 
-TEST(Cifar10, TurnsPlanesIntoPixels) {
+TEST(Cifar10, InterleavesColourPlanes) {
   TemporaryFolder folder;
   write_cifar(folder);
   const Dataset dataset = load_cifar10(folder.path(), kRecords);
@@ -177,7 +177,7 @@ TEST(Cifar10, FindsTheFolderOfTheArchive) {
   EXPECT_EQ(load_cifar10(folder.path(), kRecords).train.count, 15);
 }
 
-TEST(Cifar10, RefusesEachBadFileWithItsName) {
+TEST(Cifar10, RejectsEachBadFileWithItsName) {
   const std::string good = cifar_file(2);
   std::string bad_label = good;
   bad_label[3073] = 10;
@@ -194,7 +194,7 @@ TEST(Cifar10, RefusesEachBadFileWithItsName) {
     write_cifar(folder);
     const std::string path = folder.write(bad.name, bad.bytes);
     const std::string message = error_of([&] { load_cifar10(folder.path(), kRecords); });
-    EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; said: " << message;
+    EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; got: " << message;
     EXPECT_NE(message.find(path), std::string::npos) << message;
   }
   TemporaryFolder folder;
@@ -207,7 +207,7 @@ TEST(Cifar10, RefusesEachBadFileWithItsName) {
 
 TEST(Cifar100, TakesTheFineLabel) {
   TemporaryFolder folder;
-  // A record more than CIFAR-10's byte: the coarse label, here one that no class has.
+  // Records have one byte more than in CIFAR-10: the coarse label, set here to an invalid class.
   const auto write = [&](const std::string& name, int records, int label) {
     std::string bytes;
     for (int i = 0; i < records; ++i) bytes += std::string{'\xff', static_cast<char>(label + i)} + cifar_file(i, 1).substr(1);
@@ -226,8 +226,8 @@ TEST(Cifar100, TakesTheFineLabel) {
   EXPECT_NE(error_of([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("make data DATASET=cifar100"), std::string::npos);
 }
 
-// Cells of the hashes, computed with another program: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.
-TEST(AgNews, CountsWordsInTheCellsOfTheirHashes) {
+// Hash buckets, computed independently: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.
+TEST(AgNews, CountsWordsByHashBucket) {
   TemporaryFolder folder;
   const std::string good = "\"3\",\"Ford's FORD\",\"5 \"\"cars\"\", ford\"\n\"1\",\"\",\"\"\r\n", test = "\"4\",\"cars\",\"\"";
   const std::string path = folder.write("train.csv", good);
@@ -241,19 +241,19 @@ TEST(AgNews, CountsWordsInTheCellsOfTheirHashes) {
     if (const int count = std::to_integer<int>(dataset.train.bytes()[static_cast<std::size_t>(i)])) counts[i] = count;
   EXPECT_EQ(counts, (std::map<int64_t, int>{{2332, 3}, {1410, 1}, {208, 1}, {3542, 1}}));
   for (const auto& [bytes, expected] : std::vector<std::pair<std::string, std::string>>{
-           {"\"5\",\"a\",\"b\"", "holds class '5' at news 0, expected 1 to 4"},
-           {good + "\"2\",\"a\"\n", "has less than three fields at news 2"},
-           {good + "\"2\",\"a\",\"b\",\"c\"", "has more than three fields at news 2"},
-           {good + "\"2\",\"a\",\"b", "ends within a field at news 2"},
-           {"2\xc2\xa0,a,b", "holds class '2\\xC2\\xA0' at news 0, expected 1 to 4"},
-           {std::string("\xff\xfe\"\0", 4), "holds zero bytes, as UTF-16 text does: save it as UTF-8"},
-           {"", "holds no news"}}) {
+           {"\"5\",\"a\",\"b\"", "holds class '5' at record 0, expected 1 to 4"},
+           {good + "\"2\",\"a\"\n", "has fewer than three fields at record 2"},
+           {good + "\"2\",\"a\",\"b\",\"c\"", "has more than three fields at record 2"},
+           {good + "\"2\",\"a\",\"b", "ends within a field at record 2"},
+           {"2\xc2\xa0,a,b", "holds class '2\\xC2\\xA0' at record 0, expected 1 to 4"},
+           {std::string("\xff\xfe\"\0", 4), "contains NUL bytes and may be UTF-16: save it as UTF-8"},
+           {"", "holds no records"}}) {
     folder.write("train.csv", bytes);
     EXPECT_EQ(error_of([&] { load_dataset("ag_news", folder.path(), 1); }), path + " " + expected);
   }
 }
 
-TEST(AgNews, ReadsWhatOtherProgramsWrite) {
+TEST(AgNews, ReadsOtherCsvDialects) {
   TemporaryFolder folder;
   folder.write("test.csv", "\"3\",\"a\",\"b, c\"\n\"1\",\"d\",\"e\"\n");
   for (const char* text :
@@ -279,7 +279,7 @@ TEST(Synthetic, HasTheShapeOfItsRecipe) {
   }
 }
 
-TEST(Synthetic, FollowsItsSeed) {
+TEST(Synthetic, IsDeterminedByTheSeed) {
   const auto train = [](uint64_t seed) { return load_dataset("synthetic:9x9x1,3,20,20", "", seed).train.samples; };
   EXPECT_EQ(train(1), train(1));
   EXPECT_NE(train(1), train(2));
@@ -288,7 +288,7 @@ TEST(Synthetic, FollowsItsSeed) {
   EXPECT_EQ(fingerprint(dataset.train.samples), 14426533921296574780u);
 }
 
-// The nearest class mean of the training set already finds most labels of the test set.
+// A nearest-centroid classifier predicts most test labels.
 TEST(Synthetic, CanBeLearnt) {
   const Dataset dataset = load_dataset("synthetic", "", 1);
   const int64_t pixels = dataset.shape.elements();
@@ -313,7 +313,7 @@ TEST(Synthetic, CanBeLearnt) {
   EXPECT_GT(right, 700);
 }
 
-TEST(Synthetic, RefusesBadRecipes) {
+TEST(Synthetic, RejectsBadRecipes) {
   for (const char* bad :
        {"synthetic:", "synthetic:28x28,10,60,10", "synthetic:28x28x1,10,60", "synthetic:28x28x1,10,60,10,5", "synthetic:0x28x1,10,60,10",
         "synthetic:28x28x1,0,60,10", "synthetic:28x28x1,10,0,10", "synthetic:28x28x1,10,60,0", "synthetic:28x-28x1,10,60,10",
@@ -334,14 +334,14 @@ TEST(Channels, MeanAndStandardDeviationOfTheTrainingSet) {
   EXPECT_NEAR(dataset.channel_std[0], std::sqrt(variance), 1e-9);
 }
 
-TEST(Names, UnknownOnesAreRefusedWithTheNearest) {
+TEST(Names, UnknownNameSuggestsTheClosest) {
   EXPECT_NE(error_of([&] { load_dataset("fashion-mnist", "", 1); }).find("did you mean 'fashion_mnist'"), std::string::npos);
   EXPECT_NE(error_of([&] { load_dataset("cifar", "", 1); }).find("did you mean 'cifar10'"), std::string::npos);
   EXPECT_NE(error_of([&] { load_dataset("fashion_mnist:3", "", 1); }), "");
   EXPECT_NE(error_of([&] { load_dataset("", "", 1); }), "");
 }
 
-TEST(HoldOut, EverySampleIsOnOneSideWithItsLabel) {
+TEST(HoldOut, KeepsEverySampleAndLabelInExactlyOneSet) {
   const Dataset whole = load_dataset("synthetic:3x3x1,4,50,10", "", 1);
   Dataset parted = whole;
   hold_out(parted, 11, 7);

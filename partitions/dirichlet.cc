@@ -7,16 +7,16 @@
 #include <numeric>
 
 #include "kernels/base/error.h"
-#include "partitions/shares.h"
+#include "partitions/shards.h"
 
 namespace skewbench::partitions {
 namespace {
 
 constexpr int kMaxSweeps = 2000;
 constexpr int64_t kMaxWork = 200'000'000;  // entries visited: seconds at most, for any number of workers and classes
-constexpr double kTolerance = 0.5;         // samples of a class; the rounding that follows moves as many
+constexpr double kTolerance = 0.5;         // in samples per class, the size of the later rounding error
 
-// A matrix [workers, classes] with the row and column sums it must have.
+// A [workers, classes] matrix.
 template <class T>
 struct Table {
   int64_t workers, classes;
@@ -26,7 +26,7 @@ struct Table {
 };
 using Sums = std::vector<int64_t>;
 
-// log Σ exp of `count` values that lie `stride` apart.
+// Returns log Σ exp of `count` values with the given stride.
 double log_sum(const double* values, int64_t count, int64_t stride) {
   double largest = values[0], sum = 0;
   for (int64_t i = 1; i < count; ++i) largest = std::max(largest, values[i * stride]);
@@ -34,8 +34,8 @@ double log_sum(const double* values, int64_t count, int64_t stride) {
   return largest + std::log(sum);
 }
 
-// Scales rows and columns in turn (iterative proportional fitting). All in logarithms.
-void fit_to_sums(Table<double>& log_counts, const Sums& shares, const Sums& supply) {
+// Scales rows and columns alternately (iterative proportional fitting), in log space.
+void fit_to_sums(Table<double>& log_counts, const Sums& shards, const Sums& supply) {
   const int64_t workers = log_counts.workers, classes = log_counts.classes;
   const auto sweeps = std::clamp<int64_t>(kMaxWork / (workers * classes), 1, kMaxSweeps);
   for (int64_t sweep = 0; sweep < sweeps; ++sweep) {
@@ -48,14 +48,14 @@ void fit_to_sums(Table<double>& log_counts, const Sums& shares, const Sums& supp
     }
     for (int64_t w = 0; w < workers; ++w) {
       const double log_total = log_sum(&log_counts.at(w, 0), classes, 1);
-      const double shift = std::log(static_cast<double>(shares[static_cast<std::size_t>(w)])) - log_total;
+      const double shift = std::log(static_cast<double>(shards[static_cast<std::size_t>(w)])) - log_total;
       for (int64_t c = 0; c < classes; ++c) log_counts.at(w, c) += shift;
     }
-    if (sweep > 0 && largest_error <= kTolerance) return;  // in the first sweep the rows had no scale yet
+    if (sweep > 0 && largest_error <= kTolerance) return;  // rows are still unscaled in the first sweep
   }
 }
 
-// Whole numbers with exact column sums: each column is rounded down, then up where the remainders are largest.
+// Rounds to integers with exact column sums, by the largest remainder method.
 Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
   Table<int64_t> counts{log_counts.workers, log_counts.classes};
   std::vector<double> remainder(static_cast<std::size_t>(counts.workers));
@@ -66,7 +66,7 @@ Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
     const auto wanted = static_cast<double>(missing);
     for (int64_t w = 0; w < counts.workers; ++w) {
       const double exact = wanted * std::exp(log_counts.at(w, c) - log_total);
-      counts.at(w, c) = std::min(static_cast<int64_t>(exact), missing);  // min: against a sum that rounding lifts
+      counts.at(w, c) = std::min(static_cast<int64_t>(exact), missing);  // rounding errors could exceed the sum
       missing -= counts.at(w, c);
       remainder[static_cast<std::size_t>(w)] = exact - std::floor(exact);
     }
@@ -77,13 +77,13 @@ Table<int64_t> round_columns(Table<double>& log_counts, const Sums& supply) {
   return counts;
 }
 
-// Moves samples from workers that have too many to those that have too few, of the class that the receiver wants most
-// against the giver. Every move empties an entry, or completes a giver or a receiver, so it ends.
-void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& shares) {
-  std::vector<int64_t> surplus(shares.size());
-  for (std::size_t w = 0; w < shares.size(); ++w) {
+// Moves samples from workers with too many to workers with too few, choosing the class that the receiver weights highest relative to the
+// giver. Terminates because every move empties an entry or balances a giver or a receiver.
+void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& shards) {
+  std::vector<int64_t> surplus(shards.size());
+  for (std::size_t w = 0; w < shards.size(); ++w) {
     const int64_t* row = &counts.at(static_cast<int64_t>(w), 0);
-    surplus[w] = std::accumulate(row, row + counts.classes, -shares[w]);
+    surplus[w] = std::accumulate(row, row + counts.classes, -shards[w]);
   }
   for (;;) {
     const auto [receiver, giver] = std::ranges::minmax_element(surplus);
@@ -106,55 +106,55 @@ void repair_rows(Table<int64_t>& counts, Table<double>& log_counts, const Sums& 
   }
 }
 
-// The samples of each class, counts.at(w, c) of them for worker w, in the workers' order.
+// Assigns counts.at(w, c) samples of class c to worker w, in worker order.
 Partition deal(Table<int64_t>& counts, const std::vector<std::vector<int64_t>>& buckets) {
   Partition partition(static_cast<std::size_t>(counts.workers));
   for (int64_t c = 0; c < counts.classes; ++c) {
     auto next = buckets[static_cast<std::size_t>(c)].begin();
     for (int64_t w = 0; w < counts.workers; ++w) {
-      auto& share = partition[static_cast<std::size_t>(w)];
-      share.insert(share.end(), next, next + counts.at(w, c));
+      auto& shard = partition[static_cast<std::size_t>(w)];
+      shard.insert(shard.end(), next, next + counts.at(w, c));
       next += counts.at(w, c);
     }
   }
   return partition;
 }
 
-// What both rules start from: the samples of every class that has some, in random order, their numbers, and equal shares.
+// Common input of both partitioners: the shuffled samples of each non-empty class, the class sizes and equal shard sizes.
 struct Supplies {
   Supplies(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
       : buckets(bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes)) {
-    std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });  // a column without samples has no scale
+    std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });  // an empty column cannot be scaled
     for (const auto& bucket : buckets) supply.push_back(std::ssize(bucket));
-    for (int w = 0; w < workers; ++w) shares.push_back(equal_share(std::ssize(labels), workers, w));
+    for (int w = 0; w < workers; ++w) shards.push_back(equal_shard_size(std::ssize(labels), workers, w));
   }
   std::vector<std::vector<int64_t>> buckets;
-  Sums supply, shares;
+  Sums supply, shards;
 };
 
 }  // namespace
 
 Partition dirichlet_partition(double alpha, std::span<const int32_t> labels, int classes, int workers, uint64_t seed) {
-  const Supplies of(labels, classes, workers, seed);
-  Table<double> log_counts{workers, std::ssize(of.buckets)};
+  const Supplies input(labels, classes, workers, seed);
+  Table<double> log_counts{workers, std::ssize(input.buckets)};
   for (int64_t w = 0; w < workers; ++w) {
     Random random = partition_random(seed, w, Draw::proportions);
     for (int64_t c = 0; c < log_counts.classes; ++c) log_counts.at(w, c) = random.log_gamma_draw(alpha);
   }
-  fit_to_sums(log_counts, of.shares, of.supply);
-  Table<int64_t> counts = round_columns(log_counts, of.supply);
-  repair_rows(counts, log_counts, of.shares);
-  return deal(counts, of.buckets);
+  fit_to_sums(log_counts, input.shards, input.supply);
+  Table<int64_t> counts = round_columns(log_counts, input.supply);
+  repair_rows(counts, log_counts, input.shards);
+  return deal(counts, input.buckets);
 }
 
 Partition classes_partition(int64_t each, std::span<const int32_t> labels, int classes, int workers, uint64_t seed) {
-  const Supplies of(labels, classes, workers, seed);
-  const int64_t present = std::ssize(of.buckets);
-  REQUIRE(each <= present, "{} classes for each worker are more than the {} that have samples", each, present);
+  const Supplies input(labels, classes, workers, seed);
+  const int64_t present = std::ssize(input.buckets);
+  REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
   REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes", workers, each, present);
   Table<double> log_counts{workers, present};
   std::ranges::fill(log_counts.values, -std::numeric_limits<double>::infinity());
-  std::vector<int64_t> holders(of.buckets.size());
+  std::vector<int64_t> holders(input.buckets.size());
   for (int64_t w = 0; w < workers; ++w) {
     std::vector<int64_t> order = permutation(present, partition_random(seed, w, Draw::proportions));
     std::ranges::stable_sort(order, std::less<>(), [&](int64_t c) { return holders[static_cast<std::size_t>(c)]; });
@@ -163,9 +163,9 @@ Partition classes_partition(int64_t each, std::span<const int32_t> labels, int c
       ++holders[static_cast<std::size_t>(c)];
     }
   }
-  fit_to_sums(log_counts, of.shares, of.supply);
-  Table<int64_t> counts = round_columns(log_counts, of.supply);
-  return deal(counts, of.buckets);
+  fit_to_sums(log_counts, input.shards, input.supply);
+  Table<int64_t> counts = round_columns(log_counts, input.supply);
+  return deal(counts, input.buckets);
 }
 
 }  // namespace skewbench::partitions

@@ -3,7 +3,7 @@
 
 #include "kernels/base/error.h"
 #include "partitions/dirichlet.h"
-#include "partitions/shares.h"
+#include "partitions/shards.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -11,7 +11,7 @@ namespace {
 constexpr int kGroupSize = 10;  // "auxiliary workers" of the published rule
 constexpr int kMaxRedraws = 100000;
 
-// Dir(alpha * 1_k) with full workers at zero, normalised; empty if nothing is left of it.
+// Draws from Dir(alpha * 1_k), zeroes the full workers and normalises. Returns an empty vector if all are zero.
 std::vector<double> draw_proportions(double alpha, const std::vector<std::vector<int64_t>>& held, double full, Random& random) {
   std::vector<double> p(held.size());
   for (double& value : p) value = random.log_gamma_draw(alpha);
@@ -26,7 +26,7 @@ std::vector<double> draw_proportions(double alpha, const std::vector<std::vector
   return p;
 }
 
-// Step 2 of the published rule for one group: the lists of its k workers.
+// Performs step 2 (dirichlet.h) for one group and returns the samples of its k workers.
 Partition fill_group(double alpha, std::span<const int64_t> samples, std::span<const int32_t> labels, int classes, int k, Random random) {
   const auto buckets = bucket_by_class(samples, labels, classes);
   const double even = static_cast<double>(samples.size()) / k;

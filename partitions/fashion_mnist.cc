@@ -14,8 +14,8 @@ constexpr int kIdxClasses = 10;
 
 int64_t read_count(InputFile& file, uint32_t expected_magic, const char* kind) {
   const uint32_t magic = file.read_big_endian("magic number");
-  REQUIRE(magic == expected_magic, "{} is no IDX file of {}: expected magic 0x{:08x}, found 0x{:08x}", file.path(), kind, expected_magic,
-          magic);
+  REQUIRE(magic == expected_magic, "{} is not an IDX file of {}: expected magic 0x{:08x}, found 0x{:08x}", file.path(), kind,
+          expected_magic, magic);
   const int64_t count = file.read_big_endian("count");
   REQUIRE(count > 0, "{} holds no {}", file.path(), kind);
   return count;
@@ -33,7 +33,7 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
 
   InputFile labels(find_data_file(directory, prefix + "-labels-idx1-ubyte"));
   const int64_t label_count = read_count(labels, kLabelsMagic, "labels");
-  REQUIRE(label_count == split.count, "{} holds {} labels, expected {}, as {} has images", labels.path(), label_count, split.count,
+  REQUIRE(label_count == split.count, "{} holds {} labels, expected {} to match {}", labels.path(), label_count, split.count,
           images.path());
   AlignedVector<std::byte> bytes;
   labels.read(label_count, "labels", bytes);
@@ -53,7 +53,6 @@ Dataset load_fashion_mnist(const std::string& directory) {
   const std::string advice = "install it with 'make deps' or Debian's dataset-fashion-mnist";
   const auto folder = find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
   Dataset dataset;
-  dataset.name = "fashion_mnist";
   dataset.shape = {SampleType::u8, {kIdxSide, kIdxSide, 1}};
   dataset.classes = kIdxClasses;
   dataset.source = folder.string();

@@ -23,13 +23,13 @@ FeatureSkew::FeatureSkew(const std::string& skew, int workers, uint64_t seed) : 
 void FeatureSkew::apply(const SampleShape& shape, int worker, int64_t sample, std::byte* image) {
   const double part = static_cast<double>(worker) / std::max(workers_ - 1, 1);
   auto* values = reinterpret_cast<uint8_t*>(image);
-  if (degrees_ * part != 0) turn(shape, degrees_ * part, values);
+  if (degrees_ * part != 0) rotate(shape, degrees_ * part, values);
   if (noise_ * part == 0) return;
   Random random(seed_, static_cast<uint32_t>(worker), static_cast<uint32_t>(sample), Purpose::feature_noise);
   for (int64_t i = 0; i < shape.bytes(); ++i) values[i] = to_byte(values[i] + 255 * noise_ * part * random.normal());
 }
 
-void FeatureSkew::turn(const SampleShape& shape, double degrees, uint8_t* image) {
+void FeatureSkew::rotate(const SampleShape& shape, double degrees, uint8_t* image) {
   const int64_t height = shape.dims[0], width = shape.dims[1], channels = shape.dims[2];
   before_.assign(image, image + shape.bytes());
   const double angle = degrees * std::numbers::pi / 180, sine = std::sin(angle), cosine = std::cos(angle);

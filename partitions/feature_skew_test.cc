@@ -16,20 +16,20 @@ Image changed(FeatureSkew skew, int worker, Image image, const std::vector<int64
   return image;
 }
 
-TEST(Rotation, TurnsClockwiseByWorker) {
+TEST(Rotation, RotatesClockwiseByWorker) {
   const Image image = {1, 2, 3, 4, 5, 6, 7, 8, 9};
   const FeatureSkew skew("rotation:270", 4, 1);
   EXPECT_EQ(changed(skew, 0, image, {3, 3, 1}), image);
   EXPECT_EQ(changed(skew, 1, image, {3, 3, 1}), (Image{7, 4, 1, 8, 5, 2, 9, 6, 3}));
   EXPECT_EQ(changed(skew, 2, image, {3, 3, 1}), (Image{9, 8, 7, 6, 5, 4, 3, 2, 1}));
   EXPECT_EQ(changed(skew, 3, image, {3, 3, 1}), (Image{3, 6, 9, 2, 5, 8, 1, 4, 7}));
-  // Two channels; above and below the middle row there is nothing.
+  // One row with two channels. Pixels from outside it are black.
   EXPECT_EQ(changed(skew, 1, {1, 2, 3, 4, 5, 6}, {1, 3, 2}), (Image{0, 0, 3, 4, 0, 0}));
-  // By 45 degrees the corner of a square comes from (1 - sqrt 2, 1), above its middle: 0.586 of that pixel and black.
+  // At 45 degrees, the corner samples (1 - sqrt 2, 1), which blends 0.586 of the top middle pixel with black.
   EXPECT_EQ(changed(FeatureSkew("rotation:45", 2, 1), 1, {0, 100, 0, 0, 0, 0, 0, 0, 0}, {3, 3, 1})[2], 59);
 }
 
-TEST(Noise, HasTheDeviationOfTheWorker) {
+TEST(Noise, StandardDeviationGrowsWithTheWorker) {
   const Image grey(30000, 128);
   const FeatureSkew skew("noise:0.1", 5, 1);
   EXPECT_EQ(changed(skew, 0, grey, {100, 100, 3}), grey);

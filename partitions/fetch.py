@@ -1,4 +1,4 @@
-"""Downloads a public data set, verifies its checksums and puts it where the programs look for it (make data)."""
+"""Downloads a public dataset, verifies its checksums and puts it where the programs look for it (make data)."""
 
 import argparse
 import collections
@@ -37,7 +37,7 @@ SETS = {
 
 
 class FetchError(Exception):
-    """One sentence for the user."""
+    """An error whose message is shown to the user."""
 
 
 def user_folder():
@@ -47,7 +47,7 @@ def user_folder():
 
 
 def verify(name, blocks, algorithm, *published):
-    """Requires one of the published checksums of the concatenated `blocks`."""
+    """Raises FetchError unless the concatenated `blocks` have one of the published checksums."""
     checksum = hashlib.new(algorithm, usedforsecurity=False)
     for block in blocks:
         checksum.update(block)
@@ -62,7 +62,7 @@ def download(url, file):
         with urllib.request.urlopen(url, timeout=60) as response:
             shutil.copyfileobj(response, file)
             if file.tell() < (length := int(response.headers.get("Content-Length", 0))):
-                raise OSError(f"it broke off after {file.tell()} of {length} bytes")
+                raise OSError(f"the connection closed after {file.tell()} of {length} bytes")
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise FetchError(f"the download of {url} failed: {getattr(error, 'reason', error)}; retry, or pass a copy as FROM=FILE") from None
     file.seek(0)
@@ -108,9 +108,9 @@ def binary_records(dataset, path, content):
 
 
 def fetch(name, source, mirror, into):
-    """Installs a set, completely or not at all, and says where it is."""
+    """Installs a dataset atomically and prints its location."""
     if name not in SETS:
-        raise FetchError(f"DATASET must be {' or '.join(SETS)}" + f", not '{name}'; partitions/README.md covers the others" * bool(name))
+        raise FetchError(f"DATASET must be {' or '.join(SETS)}" + f", not '{name}'; see partitions/datasets.md for others" * bool(name))
     dataset = SETS[name]
     target = Path(into or user_folder()) / dataset.folder
     if is_present := target.exists() and any(target.iterdir()):
@@ -118,7 +118,7 @@ def fetch(name, source, mirror, into):
             for path, content in batches(dataset, target):
                 binary_records(dataset, path, content)
                 if not path.suffix:
-                    raise FetchError(f"{path} is of the Python version, which FROM= converts")
+                    raise FetchError(f"{path} is the Python version, which FROM= converts")
         except (FetchError, OSError) as error:
             raise FetchError(f"{target} cannot be used ({error}): move it away and try again") from None
     else:
@@ -136,9 +136,9 @@ def fetch(name, source, mirror, into):
 def main(arguments):
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("dataset", help=" or ".join(SETS))
-    parser.add_argument("--from", dest="source", help="archive or unpacked folder to use instead, of the binary or the Python version")
+    parser.add_argument("--from", dest="source", help="local archive or unpacked folder to install (binary or Python version)")
     parser.add_argument("--mirror", help=f"URL of the folder with the archives [{AUTHORS}]")
-    parser.add_argument("--into", help=f"folder of data sets [{user_folder()}]".replace("%", "%%"))
+    parser.add_argument("--into", help=f"folder to install datasets in [{user_folder()}]".replace("%", "%%"))
     options = parser.parse_args(arguments)
     try:
         fetch(options.dataset, Path(os.path.expanduser(options.source)) if options.source else None, options.mirror or AUTHORS,

@@ -22,7 +22,7 @@ const char* shade(double share, double even) {
   return share < 6.0 * even ? "▓" : "█";
 }
 
-// Rows of cells; a cell holds `fold` classes.
+// Returns one line per worker. Each cell combines `fold` classes.
 std::string worker_lines(const Histogram& histogram) {
   const std::size_t classes = histogram.front().size();
   const std::size_t fold = (classes + kMaxCells - 1) / kMaxCells, cells = (classes + fold - 1) / fold;
@@ -36,7 +36,7 @@ std::string worker_lines(const Histogram& histogram) {
     for (std::size_t c = 0; c < classes; ++c) fmt::format_to(out, "{:>5}", fmt::format("c{}", c));
     fmt::format_to(out, "  skew\n");
   } else {
-    fmt::format_to(out, "worker samples  classes 0 to {}, {} in a cell{:>{}}\n", classes - 1, fold, "skew",
+    fmt::format_to(out, "worker samples  classes 0 to {}, {} per cell {:>{}}\n", classes - 1, fold, "skew",
                    std::max(static_cast<int>(cells) - 26, 6));
   }
   for (std::size_t w = 0; w < histogram.size(); ++w) {
@@ -78,8 +78,8 @@ std::string summary_lines(const Histogram& histogram) {
   return text;
 }
 
-// Ten colours that differ also in brightness; beyond, hues spread by the golden angle. Hexadecimal: hsl() is newer than
-// many SVG readers.
+// Uses ten colours that also differ in brightness, or for more classes hues spaced by the golden angle. The result is hexadecimal because
+// many SVG readers do not support hsl().
 std::string colour(std::size_t c, std::size_t classes) {
   static constexpr const char* kColours[] = {"#4e79a7", "#f28e2b", "#e15759", "#76b7b2", "#59a14f",
                                              "#edc948", "#b07aa1", "#ff9da7", "#9c755f", "#bab0ac"};
@@ -94,7 +94,7 @@ std::string colour(std::size_t c, std::size_t classes) {
   return hex;
 }
 
-// The smallest of 1, 2, 5, 10, 20, .. that is at least `value`.
+// Returns the smallest of 1, 2, 5, 10, 20, ... that is at least `value`.
 std::size_t round_step(double value) {
   for (std::size_t power = 1;; power *= 10) {
     for (const std::size_t step : {power, 2 * power, 5 * power}) {
@@ -123,9 +123,9 @@ std::string histogram_text(const Histogram& histogram) {
   const bool has_numbers = has_rows && histogram.front().size() <= kMaxClassesWithNumbers;
   return (has_rows ? worker_lines(histogram) : summary_lines(histogram)) +
          fmt::format(
-             "mean skew {:.3f}; skew = distance from the mix of all (total variation):\n"
-             "0 = the same, towards 1 = nothing in common{}\n",
-             mean_skew(histogram), has_numbers ? "; classes in % of the worker" : "");
+             "mean skew {:.3f}; skew = total variation distance from the global class mix:\n"
+             "0 = identical, near 1 = nothing in common{}\n",
+             mean_skew(histogram), has_numbers ? "; classes in % of the shard" : "");
 }
 
 std::string histogram_svg(const Histogram& histogram, const std::string& title) {

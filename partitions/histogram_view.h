@@ -1,4 +1,4 @@
-// A class histogram to look at: in the terminal, and as a figure.
+// Renders a class histogram as text or as a figure.
 #pragma once
 
 #include <string>
@@ -7,12 +7,12 @@
 
 namespace skewbench::partitions {
 
-/// Text of at most 80 columns. Up to 40 workers: one line each, with its number of samples, a shaded cell per class
-/// (up to 10 classes: with the share in percent; more than 54 classes: several classes a cell) and its distance from
-/// the mix of all samples. More workers: smallest, mean and largest share, classes per worker and distance.
+/// Returns text of at most 80 columns. Up to 40 workers get a line each with the sample count, a shaded cell per class and the skew. Cells
+/// show percentages for up to 10 classes and combine classes if there are over 54. For more workers, the text gives the minimum, mean and
+/// maximum of shard size, class count and skew.
 std::string histogram_text(const Histogram& histogram);
 
-/// A complete SVG file: a bar per worker from top to bottom, stacked by class, with a legend (up to 20 classes).
+/// Returns an SVG file with one horizontal bar per worker, stacked by class, and a legend of up to 20 classes.
 std::string histogram_svg(const Histogram& histogram, const std::string& title);
 
 }  // namespace skewbench::partitions

@@ -8,7 +8,7 @@
 namespace skewbench::partitions {
 namespace {
 
-// Columns of UTF-8 text: bytes that do not continue a character.
+// Returns the width of UTF-8 text by counting all but the continuation bytes.
 int64_t columns(const std::string& line) {
   return std::ranges::count_if(line, [](char byte) { return (byte & 0xC0) != 0x80; });
 }
@@ -46,7 +46,7 @@ TEST(HistogramText, FitsIntoEightyColumns) {
   }
 }
 
-TEST(HistogramText, ShowsSharesAndDistances) {
+TEST(HistogramText, ShowsPercentagesAndDistances) {
   const std::string text = histogram_text({{75, 25}, {0, 50}});
   EXPECT_NE(text.find("     0     100 ▒ 75 ░ 25  0.25\n"), std::string::npos) << text;
   EXPECT_NE(text.find("     1      50      ▒100  0.50\n"), std::string::npos) << text;

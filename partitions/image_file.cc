@@ -1,5 +1,5 @@
-// A user's own images: an HDF5 file with the datasets train/images, train/labels, test/images, test/labels and, for splits by them,
-// train/groups. What else is in the file is not looked at. Images that lie there in one piece, uncompressed, are read where they are.
+// Loads user images from an HDF5 file (see load_image_file() in loaders.h). Other content of the file is ignored. Contiguous, uncompressed
+// images are memory-mapped.
 #include <algorithm>
 #include <functional>
 #include <numeric>
@@ -15,10 +15,10 @@ namespace {
 using hdf5::Handle;
 using Dims = std::vector<hsize_t>;
 
-constexpr int64_t kMostClasses = 65536;  // every worker counts its samples by class
+constexpr int64_t kMaxFileClasses = 65536;  // limits the size of the class histogram
 
 struct Array {
-  std::string name;  // "train/images of birds.h5", for sentences
+  std::string name;  // for messages: "train/images of birds.h5"
   Handle set, type;
   Dims dims;
 };
@@ -27,7 +27,7 @@ int64_t product(const Dims& dims) {
   return static_cast<int64_t>(std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies<>()));
 }
 
-/// Whether the file holds every element. Extents may lie in a damaged file, and one whose writer was stopped has holes.
+/// Checks that every element is stored. A damaged file may have wrong extents, and an interrupted writer leaves holes.
 bool is_stored(const Array& array) {
   const Handle properties = hdf5::take(H5Dget_create_plist(array.set), H5Pclose, "{} cannot be read", array.name);
   if (H5Pget_layout(properties) != H5D_CHUNKED)
@@ -41,7 +41,7 @@ bool is_stored(const Array& array) {
   return stored == expected;
 }
 
-/// Opens a dataset of integers; `axes` says what its dimensions are.
+/// Opens an integer dataset. `axes` names its dimensions.
 Array open_array(hid_t file, const std::string& path, const std::string& name, const std::vector<std::string>& axes) {
   REQUIRE(H5Lexists(file, name.substr(0, name.find('/')).c_str(), H5P_DEFAULT) > 0 && H5Lexists(file, name.c_str(), H5P_DEFAULT) > 0,
           "{} has no dataset {}", path, name);
@@ -51,12 +51,12 @@ Array open_array(hid_t file, const std::string& path, const std::string& name, c
   const Handle space = hdf5::take(H5Dget_space(array.set), H5Sclose, "{} cannot be read", array.name);
   const int rank = H5Sget_simple_extent_ndims(space);
   REQUIRE(rank == std::ssize(axes), "{} has {} dimensions, expected {}: {}", array.name, rank, axes.size(), fmt::join(axes, ", "));
-  REQUIRE(H5Tget_class(array.type) == H5T_INTEGER, "{} holds no integers: write pixels as uint8 from 0 to 255, and labels as int32",
+  REQUIRE(H5Tget_class(array.type) == H5T_INTEGER, "{} must have an integer type: write pixels as uint8 from 0 to 255, and labels as int32",
           array.name);
   array.dims.resize(axes.size());
   hdf5::check(H5Sget_simple_extent_dims(space, array.dims.data(), nullptr), "{} cannot be read", array.name);
   for (std::size_t i = 0; i < axes.size(); ++i) REQUIRE(array.dims[i] > 0, "{} holds no {}", array.name, axes[i]);
-  REQUIRE(is_stored(array), "{} was not written to its end", array.name);
+  REQUIRE(is_stored(array), "{} was not written completely", array.name);
   return array;
 }
 
@@ -89,7 +89,7 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
 
   Split split;
   split.count = static_cast<int64_t>(images.dims[0]);
-  const haddr_t offset = H5Dget_offset(images.set);  // undefined for pieces, compressed or not, and for what lies in another file
+  const haddr_t offset = H5Dget_offset(images.set);  // undefined for chunked or external storage
   if (offset != HADDR_UNDEF) {
     split.file =
         std::make_shared<MappedSamples>(path, images.name, static_cast<int64_t>(offset), split.count, product(images.dims) / split.count);
@@ -98,8 +98,9 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
     read(images, H5T_NATIVE_UINT8, split.samples.data());
   }
   const std::vector<int64_t> values = read_integers(labels);
-  const auto bad = std::ranges::find_if(values, [](int64_t label) { return label < 0 || label >= kMostClasses; });
-  REQUIRE(bad == values.end(), "{} holds label {} at item {}, expected 0 to {}", labels.name, *bad, bad - values.begin(), kMostClasses - 1);
+  const auto bad = std::ranges::find_if(values, [](int64_t label) { return label < 0 || label >= kMaxFileClasses; });
+  REQUIRE(bad == values.end(), "{} holds label {} at item {}, expected 0 to {}", labels.name, *bad, bad - values.begin(),
+          kMaxFileClasses - 1);
   split.labels.assign(values.begin(), values.end());
   return split;
 }
@@ -116,13 +117,13 @@ Dataset load_image_file(const std::string& path) {
   dataset.train = load_split(file, path, "train", train);
   dataset.test = load_split(file, path, "test", test);
   REQUIRE(test[0] <= train[0] && test[1] <= train[1] && test[2] == train[2],
-          "test/images of {} is of {} pixels, train/images of {}: training images may be higher and wider, not the others", path,
+          "test/images of {} has shape {}, but train/images has {}: test images need the same channels and must not be larger", path,
           fmt::join(test, "x"), fmt::join(train, "x"));
   dataset.shape.dims = test;
   if (train != test) dataset.larger = train;
   if (H5Lexists(file, "train/groups", H5P_DEFAULT) > 0) {
     const Array groups = open_array(file, path, "train/groups", {"samples"});
-    REQUIRE(static_cast<int64_t>(groups.dims[0]) == dataset.train.count, "{} has {} numbers for {} images", groups.name, groups.dims[0],
+    REQUIRE(static_cast<int64_t>(groups.dims[0]) == dataset.train.count, "{} has {} entries for {} images", groups.name, groups.dims[0],
             dataset.train.count);
     dataset.train.groups = read_integers(groups);
   }

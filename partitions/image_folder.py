@@ -25,7 +25,7 @@ Sample = collections.namedtuple("Sample", "path label group index", defaults=(-1
 
 
 def _split_folders(names):
-    """Returns the training and the test folder, or None for each. Longer names count in pairs, such as seg_train and seg_test."""
+    """Returns the training and test folders, each None if absent. Longer names must form a pair, such as seg_train and seg_test."""
     folders = {name.lower(): name for name in names}
     for test, train, name in itertools.product(TEST_FOLDERS, TRAIN_FOLDERS, sorted(folders, key=len)):
         if train in name and name.replace(train, test) in folders:
@@ -55,7 +55,7 @@ class ImageFolder:
         self.classes = [str(label + 1) for label in range(ARCHIVE_CLASSES)]
         for name in names:
             if not (path := find(name)):
-                raise DataError(f"{self.root} has no {name}: ImageNet-32 is read in its npz form, not in the pickled one")
+                raise DataError(f"{self.root} has no {name}: ImageNet-32 must be in npz format, not pickled")
             samples = self.test if name == names[-1] else self.train
             samples += [Sample(path, label, index=index) for index, label in enumerate(archive_labels(self.root / path, side))]
         return True
@@ -113,7 +113,7 @@ class ImageFolder:
                     raise DataError(f"{self.root / path} is of class {name!r}, which has no training images")
                 self.test.append(Sample(path, labels[name]))
         if not self.test:
-            reason = f"{self.root / test} needs the class folders that {train} has" if train else "no class has ten"
+            reason = f"{self.root / test} needs the same class folders as {train}" if train else "no class has ten images"
             raise DataError("; ".join([f"{self.root} has no images for testing: {reason}", *self.omissions()]))
 
     def _test_classes(self, folder, paths):

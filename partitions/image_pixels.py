@@ -12,11 +12,11 @@ FORMATS = ("JPEG", "PNG", "BMP", "GIF", "PPM", "TIFF", "WEBP")
 ARCHIVE_CLASSES = 1000
 # By EXIF orientation. ImageOps.exif_transpose also rewrites the metadata, which fails for malformed tags.
 UPRIGHT = dict(enumerate(("FLIP_LEFT_RIGHT", "ROTATE_180", "FLIP_TOP_BOTTOM", "TRANSPOSE", "ROTATE_270", "TRANSVERSE", "ROTATE_90"), 2))
-Image.MAX_IMAGE_PIXELS = 1 << 27  # Pillow refuses twice this number
+Image.MAX_IMAGE_PIXELS = 1 << 27  # Pillow rejects images of over twice this size
 
 
 class DataError(Exception):
-    """One sentence for the user."""
+    """An error whose message is shown to the user."""
 
 
 def read_image(path):
@@ -36,7 +36,7 @@ def read_image(path):
                 image = Image.fromarray((np.asarray(image) >> 8).astype(np.uint8))
                 changes.append("scaled from 16-bit grey to 8 bits")
                 if 0 < image.getextrema()[1] < 16:
-                    changes.append("left nearly black by that, since they use at most 12 of the 16 bits")
+                    changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
             image = image.convert("RGB")
     except Image.UnidentifiedImageError:
         raise DataError(f"{path} is damaged or in none of the formats {', '.join(FORMATS)}") from None

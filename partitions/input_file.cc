@@ -21,7 +21,7 @@ int64_t InputFile::read_some(std::byte* out, int64_t count) {
   const int got = gzread(file_.get(), out, static_cast<unsigned>(count));
   int code = Z_OK;
   const char* message = gzerror(file_.get(), &code);
-  // A gzip stream that is cut off reads as Z_BUF_ERROR after its last whole byte; a bad checksum as Z_DATA_ERROR.
+  // A truncated gzip stream gives Z_BUF_ERROR after its last complete byte. A bad checksum gives Z_DATA_ERROR.
   REQUIRE(code != Z_BUF_ERROR, "{} is truncated: its gzip stream ends after {} bytes", path_, offset_ + std::max(got, 0));
   REQUIRE(got >= 0 && code == Z_OK, "{} is corrupt: {} after {} bytes", path_, message, offset_);
   offset_ += got;
@@ -38,7 +38,7 @@ uint32_t InputFile::read_big_endian(const char* what) {
 }
 
 void InputFile::read(int64_t count, const char* what, AlignedVector<std::byte>& out) {
-  constexpr int64_t kChunk = 1 << 24;  // bytes: few calls, and little memory for a header that lies
+  constexpr int64_t kChunk = 1 << 24;  // bytes; limits the allocation that a corrupt header can cause
   for (int64_t done = 0; done < count;) {
     const int64_t chunk = std::min(kChunk, count - done);
     const std::size_t old_size = out.size();
@@ -58,7 +58,7 @@ std::string InputFile::read_text() {
     got = read_some(reinterpret_cast<std::byte*>(text.data() + old_size), kChunk);
     text.resize(old_size + static_cast<std::size_t>(got));
   }
-  REQUIRE(text.find('\0') == text.npos, "{} holds zero bytes, as UTF-16 text does: save it as UTF-8", path_);
+  REQUIRE(text.find('\0') == text.npos, "{} contains NUL bytes and may be UTF-16: save it as UTF-8", path_);
   if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
   return text;
 }
@@ -66,7 +66,7 @@ std::string InputFile::read_text() {
 void InputFile::expect_end() {
   const int64_t expected = offset_;
   std::byte byte;
-  REQUIRE(read_some(&byte, 1) == 0, "{} is too long: expected {} bytes, and it goes on", path_, expected);
+  REQUIRE(read_some(&byte, 1) == 0, "{} is too long: expected {} bytes, found more", path_, expected);
 }
 
 }  // namespace skewbench::partitions

@@ -1,4 +1,4 @@
-// A data file that is read from front to end, gzipped or plain, with every length checked.
+// Sequential reader for gzipped or plain data files. Checks every length.
 #pragma once
 
 #include <zlib.h>
@@ -14,22 +14,22 @@ namespace skewbench::partitions {
 
 class InputFile {
  public:
-  /// Opens `path`, which may be gzipped or not; throws if it is missing or no regular file.
+  /// Opens `path`. Throws if it is missing or not a regular file.
   explicit InputFile(const std::string& path);
 
   const std::string& path() const { return path_; }
 
-  /// The next 4 bytes as a big-endian number; `what` names it in the sentence when the file ends before.
+  /// Reads a 4-byte big-endian number. `what` names it in the error for a truncated file.
   uint32_t read_big_endian(const char* what);
 
-  /// Appends the next `count` bytes to `out`. Throws if the file ends before. Memory grows with what the file really
-  /// holds, so a corrupt length in a header cannot ask for more than that.
+  /// Appends the next `count` bytes to `out`. Throws if the file is too short. `out` grows as data arrives, so a corrupt length in a header
+  /// cannot cause a huge allocation.
   void read(int64_t count, const char* what, AlignedVector<std::byte>& out);
 
-  /// The rest of the file, without a UTF-8 byte order mark. Throws for UTF-16 and UTF-32.
+  /// Reads the rest of the file, without a UTF-8 byte order mark. Throws for UTF-16 and UTF-32.
   std::string read_text();
 
-  /// Throws if the file goes on.
+  /// Throws if unread bytes remain.
   void expect_end();
 
  private:

@@ -3,7 +3,7 @@
 #include <cmath>
 
 #include "kernels/base/error.h"
-#include "partitions/shares.h"
+#include "partitions/shards.h"
 
 namespace skewbench::partitions {
 
@@ -18,10 +18,10 @@ Partition label_partition(double percent, std::span<const int32_t> labels, int c
   Partition partition = cut_equally(by_label, workers);
   auto rest = order.begin() + sorted;
   for (int64_t w = 0; w < workers; ++w) {
-    auto& share = partition[static_cast<std::size_t>(w)];
-    // Never negative: both cuts put their larger shares first, and sorted <= total.
-    const int64_t missing = equal_share(total, workers, w) - std::ssize(share);
-    share.insert(share.end(), rest, rest + missing);
+    auto& shard = partition[static_cast<std::size_t>(w)];
+    // Never negative: both cuts put their larger shards first, and sorted <= total.
+    const int64_t missing = equal_shard_size(total, workers, w) - std::ssize(shard);
+    shard.insert(shard.end(), rest, rest + missing);
     rest += missing;
   }
   return partition;

@@ -16,7 +16,7 @@
 namespace skewbench::partitions {
 namespace {
 
-// Changed only while data sets come and go, never while their samples are read.
+// Modified only when a dataset is loaded or destroyed, never while samples are being read.
 std::vector<const MappedSamples*>& all_mapped() {
   static std::vector<const MappedSamples*> all;
   return all;
@@ -53,7 +53,7 @@ MappedSamples::~MappedSamples() {
   close(descriptor_);
 }
 
-void MappedSamples::fetch(const std::byte* sample) const {
+void MappedSamples::prefetch(const std::byte* sample) const {
   const int64_t at = sample - static_cast<const std::byte*>(pages_), within_page = at % page_size();
   madvise(static_cast<std::byte*>(pages_) + at - within_page, static_cast<std::size_t>(within_page + sample_bytes_), MADV_WILLNEED);
 }
@@ -62,21 +62,21 @@ void MappedSamples::require_unchanged() const {
   struct stat now{};
   REQUIRE(fstat(descriptor_, &now) == 0, "{} cannot be read: {}", path_, std::strerror(errno));
   REQUIRE(now.st_size == opened_.st_size && now.st_mtim.tv_sec == opened_.st_mtim.tv_sec && now.st_mtim.tv_nsec == opened_.st_mtim.tv_nsec,
-          "{} was changed while its samples were read", path_);
+          "{} was modified while in use", path_);
 }
 
-// Raised by the instruction that touched a page which the file no longer has or the disk does not give.
+// Handles SIGBUS, which is raised by an access to a page that was truncated away or cannot be read from disk.
 void MappedSamples::explain_bus_error(int, siginfo_t* info, void*) {
   const auto* at = static_cast<const std::byte*>(info->si_addr);
   for (const MappedSamples* mapped : all_mapped()) {
     const std::byte* const end = mapped->first_ + mapped->bytes().size();
     if (at < mapped->pages_ || at >= end) continue;
     const int64_t sample = std::max<std::ptrdiff_t>(at - mapped->first_, 0) / mapped->sample_bytes_;
-    dprintf(STDERR_FILENO, "sample %lld of %s cannot be read: the file became shorter while it was read, or its disk fails\n",
+    dprintf(STDERR_FILENO, "sample %lld of %s cannot be read: the file was truncated while in use, or the disk failed\n",
             static_cast<long long>(sample), mapped->name_.c_str());
     _exit(1);
   }
-  signal(SIGBUS, SIG_DFL);  // not ours: the instruction fails again, and ends the program as it would have
+  signal(SIGBUS, SIG_DFL);  // not our mapping, so the access faults again with the default action
 }
 
 }  // namespace skewbench::partitions

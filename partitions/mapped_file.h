@@ -1,5 +1,4 @@
-// Samples that lie in a file and are read where they are touched: a set may be larger than memory, and the ranks of a host share what
-// the system keeps of it.
+// Memory-mapped samples. A dataset may be larger than memory, and all ranks on a host use the same page cache.
 #pragma once
 
 #include <signal.h>
@@ -14,9 +13,9 @@ namespace skewbench::partitions {
 
 class MappedSamples {
  public:
-  /// `count` samples of `sample_bytes` each, from byte `offset` of the file on; `name` is what sentences call them. Throws where the file
-  /// does not reach so far. A sample that cannot be read later on, since the file became shorter or its disk fails, ends the program with a
-  /// sentence and exit code 1: there is nobody to throw to.
+  /// Maps `count` samples of `sample_bytes` each, starting at byte `offset`. `name` is used in messages. Throws if the file is too short.
+  /// If a later access fails through truncation or a disk error, the signal handler cannot throw, so it prints a message and exits with
+  /// code 1.
   MappedSamples(const std::string& path, const std::string& name, int64_t offset, int64_t count, int64_t sample_bytes);
   ~MappedSamples();
   MappedSamples(const MappedSamples&) = delete;
@@ -24,10 +23,10 @@ class MappedSamples {
 
   std::span<const std::byte> bytes() const { return {first_, static_cast<std::size_t>(count_ * sample_bytes_)}; }
 
-  /// Has the system fetch the sample that begins here, and returns at once: those of a batch come together.
-  void fetch(const std::byte* sample) const;
+  /// Starts reading the sample at this address without blocking, so the reads of a batch overlap.
+  void prefetch(const std::byte* sample) const;
 
-  /// Throws if somebody has written to the file since it was opened.
+  /// Throws if the file was modified after it was opened.
   void require_unchanged() const;
 
  private:
@@ -37,7 +36,7 @@ class MappedSamples {
   int64_t count_, sample_bytes_;
   int descriptor_ = -1;
   struct stat opened_{};
-  void* pages_ = nullptr;  // whole ones, with the samples somewhere in them
+  void* pages_ = nullptr;  // page-aligned mapping that contains the samples
   std::size_t pages_bytes_ = 0;
   const std::byte* first_ = nullptr;
 };

@@ -11,7 +11,7 @@
 #include "partitions/dirichlet.h"
 #include "partitions/label_skew.h"
 #include "partitions/partition_file.h"
-#include "partitions/shares.h"
+#include "partitions/shards.h"
 #include "partitions/similarity.h"
 
 namespace skewbench::partitions {
@@ -19,7 +19,7 @@ namespace {
 
 struct Request {
   std::string text;     // the argument as typed
-  double argument = 0;  // and its value where it is a number
+  double argument = 0;  // its value, if numeric
   std::span<const int32_t> labels;
   int classes = 0, workers = 0;
   uint64_t seed = 0;
@@ -32,8 +32,8 @@ Partition iid_partition(const Request& r) {
 }
 
 Partition quantity_partition(const Request& r) {
-  const int64_t total = std::ssize(r.labels), more = total - r.workers;  // everyone has one
-  std::vector<double> parts;                                             // logarithms first: a small ALPHA draws e^-10000
+  const int64_t total = std::ssize(r.labels), more = total - r.workers;  // every worker gets at least one
+  std::vector<double> parts;                                             // in log space at first: a small ALPHA draws e^-10000
   for (int64_t w = 0; w < r.workers; ++w) parts.push_back(partition_random(r.seed, w, Draw::proportions).log_gamma_draw(r.argument));
   const double largest = std::ranges::max(parts);
   for (double& part : parts) part = std::exp(part - largest);
@@ -51,9 +51,10 @@ Partition quantity_partition(const Request& r) {
   return partition;
 }
 
+/// Assigns each group, largest first, to the worker with the fewest samples. The seed orders groups of equal size.
 Partition groups_partition(const Request& r) {
   REQUIRE(r.samples && !r.samples->train.groups.empty(),
-          "skew 'groups' needs a data set that names a group for each sample: train/groups of an own file");
+          "skew 'groups' needs a group for each sample: use a file: dataset with train/groups");
   const std::vector<int64_t>& group = r.samples->train.groups;
   std::map<int64_t, std::vector<int64_t>> samples;
   for (std::size_t i = 0; i < group.size(); ++i) samples[group[i]].push_back(static_cast<int64_t>(i));
@@ -66,8 +67,8 @@ Partition groups_partition(const Request& r) {
   std::ranges::stable_sort(order, std::greater<>(), [](const auto* members) { return members->size(); });
   Partition partition(static_cast<std::size_t>(r.workers));
   for (const auto* members : order) {
-    auto& share = *std::ranges::min_element(partition, std::less<>(), [](const auto& samples_of) { return samples_of.size(); });
-    share.insert(share.end(), members->begin(), members->end());
+    auto& shard = *std::ranges::min_element(partition, std::less<>(), [](const auto& samples_of) { return samples_of.size(); });
+    shard.insert(shard.end(), members->begin(), members->end());
   }
   return partition;
 }
@@ -75,15 +76,16 @@ Partition groups_partition(const Request& r) {
 Partition partition_of_file(const Request& r) {
   PartitionFile file = read_partition_file(r.text);
   std::size_t samples = 0;
-  for (const auto& share : file.partition) samples += share.size();
-  REQUIRE(file.dataset == r.dataset, "{} divides {}, not {}", r.text, file.dataset, r.dataset);
-  REQUIRE(std::ssize(file.partition) == r.workers, "{} divides {} over {} workers, not {}", r.text, file.dataset, file.partition.size(),
-          r.workers);
-  REQUIRE(samples == r.labels.size(), "{} divides {} samples of {}, which has {}", r.text, samples, file.dataset, r.labels.size());
+  for (const auto& shard : file.partition) samples += shard.size();
+  REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
+  REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text, file.dataset,
+          file.partition.size(), r.workers);
+  REQUIRE(samples == r.labels.size(), "{} is a partition of {} samples of {}, which has {}", r.text, samples, file.dataset,
+          r.labels.size());
   return std::move(file.partition);
 }
 
-constexpr std::string_view kPath = "PATH";  // an argument that is no number
+constexpr std::string_view kPath = "PATH";  // the only non-numeric argument
 
 struct Partitioner {
   const char* name;
@@ -93,40 +95,38 @@ struct Partitioner {
   std::function<Partition(const Request&)> make;
 };
 
-// A new partitioner is one line here.
+// To add a partitioner, add an entry here.
 const std::vector<Partitioner>& partitioners() {
   static const std::vector<Partitioner> table = {
-      {"iid", "", 0, 0, "a random permutation cut into equal shares", iid_partition},
+      {"iid", "", 0, 0, "a random permutation cut into equal shards", iid_partition},
       {"dirichlet", "ALPHA", kMinAlpha, kMaxAlpha,
-       "class proportions of each worker ~ Dir(ALPHA), equal shares; 0.1 = a few classes each, 100 = all mixed",
+       "class proportions of each worker ~ Dir(ALPHA), equal shards; 0.1 = a few classes each, 100 = all mixed",
        [](const Request& r) { return dirichlet_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
       {"dirichlet-published", "ALPHA", kMinAlpha, kMaxAlpha,
-       "the rule of the RelaySum and quasi-global-momentum code: Dirichlet within groups of ten workers, then cut "
-       "again equally",
+       "as in the RelaySum and quasi-global momentum code: Dirichlet within groups of ten workers, recut into equal shards",
        [](const Request& r) { return dirichlet_published_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
-      {"label", "PERCENT", 0, 100, "PERCENT of the samples sorted by label and cut into equal shares, the others at random",
+      {"label", "PERCENT", 0, 100, "PERCENT of the samples sorted by label and cut into equal shards, the others at random",
        [](const Request& r) { return label_partition(r.argument, r.labels, r.classes, r.workers, r.seed); }},
       {"label-mod", "", 0, 0, "worker w has the samples with label % workers == w; at most as many workers as classes",
        [](const Request& r) { return label_mod_partition(r.labels, r.classes, r.workers); }},
-      {"classes", "K", 1, 65536, "K classes for every worker and every class with someone, shares as equal as that allows",
+      {"classes", "K", 1, 65536, "K classes per worker, covering all classes, with shards as equal as possible",
        [](const Request& r) {
          REQUIRE(r.argument == std::floor(r.argument), "K of skew 'classes' must be a whole number, not {}", r.text);
          return classes_partition(static_cast<int64_t>(r.argument), r.labels, r.classes, r.workers, r.seed);
        }},
-      {"quantity", "ALPHA", kMinAlpha, kMaxAlpha, "sizes of the shares ~ Dir(ALPHA), samples at random", quantity_partition},
-      {"groups", "", 0, 0, "all samples of a group (a user, a place) on one worker, for files that name the groups", groups_partition},
+      {"quantity", "ALPHA", kMinAlpha, kMaxAlpha, "random samples, with shard sizes ~ Dir(ALPHA)", quantity_partition},
+      {"groups", "", 0, 0, "all samples of a group (a user, a place) on one worker, for files with train/groups", groups_partition},
       {"noise", "SIGMA", 0, 1,
-       "iid, and training images have normal noise: none on worker 0, SIGMA of the range of values on the last, evenly between",
+       "iid with Gaussian noise on training images, rising linearly from 0 on worker 0 to SIGMA of the pixel range on the last",
        iid_partition},
-      {"rotation", "DEGREES", -360, 360, "iid, and training images are turned: not on worker 0, by DEGREES on the last, evenly between",
+      {"rotation", "DEGREES", -360, 360, "iid with rotated training images, rising linearly from 0 on worker 0 to DEGREES on the last",
        iid_partition},
-      {"similar", "P", 1, 1,
-       "similar samples on one worker, and each test sample to the worker that knows it best; P = 1: no sample is on two",
+      {"similar", "P", 1, 1, "one cluster of similar samples per worker, for training and for testing; the replication factor P must be 1",
        [](const Request& r) {
-         REQUIRE(r.samples, "skew 'similar' looks at samples, and only labels were given");
+         REQUIRE(r.samples, "skew 'similar' needs the samples, but only labels were given");
          return similar_partition(*r.samples, r.workers, r.seed);
        }},
-      {"file", "PATH", 0, 0, "as a file says that build/bin/partition wrote", partition_of_file},
+      {"file", "PATH", 0, 0, "a partition file written by build/bin/partition", partition_of_file},
   };
   return table;
 }
@@ -146,7 +146,7 @@ double parse_argument(const Partitioner& partitioner, const NameWithArgument& pa
     REQUIRE(!parts.has_argument, "skew '{}' takes no argument, but '{}' was given", parts.name, parts.argument);
     return 0;
   }
-  REQUIRE(parts.has_argument, "skew '{}' needs its {}: {}:{}", parts.name, argument, parts.name, argument);
+  REQUIRE(parts.has_argument, "skew '{}' needs an argument: {}:{}", parts.name, parts.name, argument);
   if (argument == kPath) return 0;
   const double value = parse_number(parts.argument, fmt::format("{} of skew '{}'", argument, parts.name));
   REQUIRE(value >= partitioner.smallest && value <= partitioner.largest, "{} of skew '{}' must be from {} to {}, not {}", argument,
@@ -155,7 +155,7 @@ double parse_argument(const Partitioner& partitioner, const NameWithArgument& pa
 }
 
 void check_labels(std::span<const int32_t> labels, int classes) {
-  REQUIRE(classes >= 1, "{} classes are too few", classes);
+  REQUIRE(classes >= 1, "the number of classes must be at least 1, not {}", classes);
   for (std::size_t i = 0; i < labels.size(); ++i) {
     REQUIRE(labels[i] >= 0 && labels[i] < classes, "sample {} has label {}, expected 0 to {}", i, labels[i], classes - 1);
   }
@@ -194,9 +194,9 @@ std::vector<Named> list_partitioners() {
 
 Histogram class_histogram(const Partition& partition, std::span<const int32_t> labels, int classes) {
   Histogram histogram;
-  for (const auto& share : partition) {
+  for (const auto& shard : partition) {
     auto& row = histogram.emplace_back(static_cast<std::size_t>(classes));
-    for (const int64_t i : share) ++row[static_cast<std::size_t>(labels[static_cast<std::size_t>(i)])];
+    for (const int64_t i : shard) ++row[static_cast<std::size_t>(labels[static_cast<std::size_t>(i)])];
   }
   return histogram;
 }
@@ -230,7 +230,7 @@ std::vector<int64_t> balanced_subset(std::span<const int32_t> labels, int classe
   const auto order = permutation(std::ssize(labels), Random(seed, 0, 0, Purpose::evaluation_subset));
   const auto buckets = bucket_by_class(order, labels, classes);
   std::vector<int64_t> chosen;
-  for (std::size_t round = 0; std::ssize(chosen) < count; ++round) {  // one of every class that has one left
+  for (std::size_t round = 0; std::ssize(chosen) < count; ++round) {  // take one from each class that has any left
     for (const auto& bucket : buckets) {
       if (round < bucket.size() && std::ssize(chosen) < count) chosen.push_back(bucket[round]);
     }

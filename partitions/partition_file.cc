@@ -21,7 +21,7 @@ class Writer {
   explicit Writer(const std::string& path)
       : path_(path), file_(H5Fcreate(path.c_str(), H5F_ACC_EXCL, H5P_DEFAULT, H5P_DEFAULT), H5Fclose),
         properties_(H5Pcreate(H5P_DATASET_CREATE), H5Pclose) {
-    // Without times the same split has the same bytes, and so the same name in a case.
+    // Without timestamps, the same partition gives the same bytes and therefore the same name in a case string.
     check(file_ >= 0 && properties_ >= 0 && H5Pset_obj_track_times(properties_, false) >= 0);
   }
 
@@ -60,7 +60,7 @@ class Reader {
               H5Sget_simple_extent_ndims(space) == static_cast<int>(dims.size()) &&
               H5Sget_simple_extent_dims(space, dims.data(), nullptr) >= 0,
           name);
-    // A header that lies about the extent has no storage behind it.
+    // A corrupt extent does not match the storage size.
     check(H5Dget_storage_size(set) == static_cast<hsize_t>(H5Sget_simple_extent_npoints(space)) * H5Tget_size(type), name);
     std::vector<int64_t> values(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
     check(H5Dread(set, H5T_NATIVE_INT64, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()) >= 0, name);
@@ -85,7 +85,7 @@ class Reader {
   }
 
   void check(bool is_good, const char* name) {
-    REQUIRE(is_good, "{} is not a partition file: its '{}' is missing or of another form", path_, name);
+    REQUIRE(is_good, "{} is not a partition file: its '{}' is missing or malformed", path_, name);
   }
 
  private:
@@ -95,8 +95,8 @@ class Reader {
 
 void write_contents(const std::string& path, const PartitionFile& file) {
   std::vector<int64_t> indices, offsets = {0}, histogram;
-  for (const auto& share : file.partition) {
-    indices.insert(indices.end(), share.begin(), share.end());
+  for (const auto& shard : file.partition) {
+    indices.insert(indices.end(), shard.begin(), shard.end());
     offsets.push_back(std::ssize(indices));
   }
   for (const auto& row : file.histogram) histogram.insert(histogram.end(), row.begin(), row.end());
@@ -118,8 +118,8 @@ void write_contents(const std::string& path, const PartitionFile& file) {
 
 void write_partition_file(const std::string& path, const PartitionFile& file) {
   REQUIRE(!file.partition.empty() && file.histogram.size() == file.partition.size(),
-          "a partition of {} workers with a histogram of {} cannot be written", file.partition.size(), file.histogram.size());
-  REQUIRE(!fs::exists(path), "{} exists already and is not overwritten", path);
+          "a partition of {} workers with a histogram of {} rows cannot be written", file.partition.size(), file.histogram.size());
+  REQUIRE(!fs::exists(path), "{} already exists and will not be overwritten", path);
   const auto folder = fs::absolute(path).parent_path();
   REQUIRE(fs::is_directory(folder), "{} cannot be written: there is no folder {}", path, folder.string());
   hdf5::silence();

@@ -1,4 +1,4 @@
-// A partition as an HDF5 file, so that a split can be looked at, kept and used again.
+// Stores a partition as an HDF5 file, for inspection and reuse.
 //
 //   /indices    int64 [N]           the samples of worker 0, then those of worker 1, ...
 //   /offsets    int64 [workers + 1] worker w has indices[offsets[w]] .. indices[offsets[w + 1] - 1]
@@ -21,12 +21,12 @@ struct PartitionFile {
   Histogram histogram;
 };
 
-/// Writes under a temporary name in the same folder, flushes to disk and renames, so `path` is whole or absent.
+/// Writes atomically: to a temporary file in the same folder, which is flushed to disk and renamed.
 /// Throws if `path` exists, or cannot be written.
 void write_partition_file(const std::string& path, const PartitionFile& file);
 
-/// Reads a file back. Throws for a file that is missing, unreadable, not a partition or of another version, and for
-/// one whose contents do not fit together: each of the N samples on exactly one worker, histogram rows that add up.
+/// Reads a partition. Throws if the file is missing, unreadable, not a partition or has another schema version. Also checks that every
+/// sample is on exactly one worker and that the histogram rows sum to the shard sizes.
 PartitionFile read_partition_file(const std::string& path);
 
 }  // namespace skewbench::partitions

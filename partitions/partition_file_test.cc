@@ -46,7 +46,7 @@ TEST(PartitionFile, RoundTrip) {
   EXPECT_EQ(read.histogram, written.histogram);
 }
 
-// A case names a split by its bytes: they must not hold the time.
+// A case string contains the file's checksum, so the file must not contain timestamps.
 TEST(PartitionFile, TheSameSplitHasTheSameBytes) {
   TemporaryFolder folder;
   write_partition_file(folder.path("one.h5"), make_file());
@@ -55,7 +55,7 @@ TEST(PartitionFile, TheSameSplitHasTheSameBytes) {
   EXPECT_EQ(contents(folder.path("one.h5")), contents(folder.path("other.h5")));
 }
 
-TEST(PartitionFile, RemovesWhatAKilledWriterLeft) {
+TEST(PartitionFile, RemovesPartialFilesOfDeadWriters) {
   TemporaryFolder folder;
   const pid_t dead = fork();
   if (dead == 0) _exit(0);
@@ -69,7 +69,7 @@ TEST(PartitionFile, RemovesWhatAKilledWriterLeft) {
   for (const std::string& name : others) EXPECT_EQ(contents(folder.path(name)), "somebody's");
 }
 
-TEST(PartitionFile, IsASplitForItsOwnDataOnly) {
+TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
   TemporaryFolder folder;
   const PartitionFile file = make_file();
   const std::string path = folder.path("split.h5");
@@ -79,22 +79,22 @@ TEST(PartitionFile, IsASplitForItsOwnDataOnly) {
   };
   const char* own = "synthetic:4x4x1,5,101,10";
   EXPECT_EQ(split(101, 7, own), file.partition);
-  EXPECT_EQ(error_of([&] { split(101, 7, "cifar10"); }), path + " divides synthetic:4x4x1,5,101,10, not cifar10");
-  EXPECT_EQ(error_of([&] { split(101, 8, own); }), path + " divides synthetic:4x4x1,5,101,10 over 7 workers, not 8");
-  EXPECT_EQ(error_of([&] { split(100, 7, own); }), path + " divides 101 samples of synthetic:4x4x1,5,101,10, which has 100");
+  EXPECT_EQ(error_of([&] { split(101, 7, "cifar10"); }), path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
+  EXPECT_EQ(error_of([&] { split(101, 8, own); }), path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
+  EXPECT_EQ(error_of([&] { split(100, 7, own); }), path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
 }
 
 TEST(PartitionFile, NeverOverwrites) {
   TemporaryFolder folder;
   const std::string path = folder.write("split.h5", "precious");
-  EXPECT_EQ(error_of([&] { write_partition_file(path, make_file()); }), path + " exists already and is not overwritten");
+  EXPECT_EQ(error_of([&] { write_partition_file(path, make_file()); }), path + " already exists and will not be overwritten");
   EXPECT_EQ(contents(path), "precious");
   EXPECT_EQ(files_in(folder), 1u);
   EXPECT_NE(error_of([&] { write_partition_file(folder.path("nowhere/split.h5"), make_file()); }).find("there is no folder"),
             std::string::npos);
 }
 
-TEST(PartitionFile, RefusesForeignAndDamagedFiles) {
+TEST(PartitionFile, RejectsForeignAndDamagedFiles) {
   TemporaryFolder folder;
   EXPECT_NE(error_of([&] { read_partition_file(folder.path("none.h5")); }).find("is missing"), std::string::npos);
   EXPECT_NE(error_of([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"),
@@ -123,7 +123,7 @@ void damage(const std::string& path, const char* name, hsize_t position, int64_t
   ASSERT_GE(H5Fclose(file), 0);
 }
 
-TEST(PartitionFile, RefusesContentsThatDoNotFit) {
+TEST(PartitionFile, RejectsInconsistentContents) {
   const PartitionFile good = make_file();
   struct Damage {
     const char* name;
@@ -148,7 +148,7 @@ TEST(PartitionFile, RefusesContentsThatDoNotFit) {
   }
 }
 
-TEST(PartitionFile, RefusesAnotherVersion) {
+TEST(PartitionFile, RejectsAnotherVersion) {
   TemporaryFolder folder;
   const std::string path = folder.path("split.h5");
   write_partition_file(path, make_file());

@@ -1,4 +1,4 @@
-// build/bin/partition: splits a training set over workers, shows who has which classes, writes the split to a file.
+// build/bin/partition: partitions a training set, shows each worker's classes and optionally saves the partition.
 //
 //   build/bin/partition --skew dirichlet:0.1 --workers 16 --out split.h5 --figure split.svg
 #include <CLI/CLI.hpp>
@@ -31,18 +31,18 @@ struct Options {
 };
 
 void describe(CLI::App& app, Options& options) {
-  app.add_option("--dataset", options.dataset, "what is split (--list names all)")->capture_default_str();
-  app.add_option("--data", options.data, "folder of the data set, and of files that options name");
-  app.add_option("--skew", options.skew, "how it is split (--list names all)")->capture_default_str();
-  app.add_option("--workers", options.workers, "number of workers")->capture_default_str();
-  app.add_option("--seed", options.seed, "seed of the split and of synthetic data")
+  app.add_option("--dataset", options.dataset, "Dataset to partition (see --list)")->capture_default_str();
+  app.add_option("--data", options.data, "Folder of the dataset and of file: arguments");
+  app.add_option("--skew", options.skew, "Partitioner (see --list)")->capture_default_str();
+  app.add_option("--workers", options.workers, "Number of workers")->capture_default_str();
+  app.add_option("--seed", options.seed, "Seed for the partition and for synthetic data")
       ->capture_default_str()
-      ->check([](const std::string& text) {  // CLI11 would take -1 for 2^64 - 1
+      ->check([](const std::string& text) {  // CLI11 would parse -1 as 2^64 - 1
         return text.starts_with('-') ? fmt::format("{} is negative", text) : std::string();
       });
-  app.add_option("--out", options.out, "partition file to write (HDF5); must not exist");
-  app.add_option("--figure", options.figure, "class histogram to write (SVG); must not exist");
-  app.add_flag("--list", options.list, "print every dataset and every split, one a line, and end");
+  app.add_option("--out", options.out, "Partition file to write (HDF5); must not exist");
+  app.add_option("--figure", options.figure, "Class histogram to write (SVG); must not exist");
+  app.add_flag("--list", options.list, "List the datasets and partitioners, then exit");
 }
 
 void print_list() {
@@ -54,18 +54,18 @@ void write_text(const std::string& path, const std::string& text) {
   std::FILE* file = std::fopen(path.c_str(), "wx");  // x: fails if it exists
   REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
   const bool is_written = std::fwrite(text.data(), 1, text.size(), file) == text.size();
-  REQUIRE((std::fclose(file) == 0) && is_written, "{} cannot be written to its end", path);
+  REQUIRE((std::fclose(file) == 0) && is_written, "{} could not be written completely", path);
 }
 
 void run(const Options& options) {
   if (options.list) return print_list();
-  for (const std::string& path : {options.out, options.figure}) {  // before the work is done
-    REQUIRE(path.empty() || !std::filesystem::exists(path), "{} exists already and is not overwritten", path);
+  for (const std::string& path : {options.out, options.figure}) {  // fail before doing any work
+    REQUIRE(path.empty() || !std::filesystem::exists(path), "{} already exists and will not be overwritten", path);
   }
   const auto [data_name, located] = name_by_content(one_spelling(options.dataset), options.data);
   const auto [skew_name, skew] = name_by_content(one_spelling(options.skew), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
-          "skew '{}' changes images, which a file of shares cannot say: name it to train itself", skew_name);
+          "skew '{}' changes images, which a partition file cannot store: pass it to train directly", skew_name);
   const Dataset dataset = load_dataset(located, options.data, options.seed);
   for (const std::string& warning : data_warnings(dataset)) fmt::print("WARNING: {}\n", warning);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
@@ -87,9 +87,9 @@ int main(int argc, char** argv) {
   try {
     app.parse(argc, argv);
     run(options);
-  } catch (const CLI::Success& answered) {  // --help, --version
-    return app.exit(answered);
-  } catch (const std::exception& error) {  // ours, the command line's, and running out of memory
+  } catch (const CLI::Success& request) {  // --help, --version
+    return app.exit(request);
+  } catch (const std::exception& error) {  // includes command-line errors and std::bad_alloc
     fmt::print(stderr, "partition: {}\n", error.what());
     return 1;
   }

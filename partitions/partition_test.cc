@@ -15,7 +15,7 @@
 namespace skewbench::partitions {
 namespace {
 
-// Labels in no order. Classes of equal size up to one if `is_balanced`, else class c is c + 1 times as likely as 0.
+// Returns shuffled labels. If `is_balanced`, class sizes differ by at most one. Otherwise class c is c + 1 times as likely as class 0.
 std::vector<int32_t> make_labels(int64_t count, int classes, bool is_balanced = true) {
   std::vector<int32_t> labels;
   Random random(99, 0, 0, Purpose::probe);
@@ -34,18 +34,18 @@ std::vector<int32_t> make_labels(int64_t count, int classes, bool is_balanced = 
 
 uint64_t hash(const Partition& partition) {
   std::vector<int64_t> all;
-  for (const auto& share : partition) {
-    all.push_back(-std::ssize(share));
-    all.insert(all.end(), share.begin(), share.end());
+  for (const auto& shard : partition) {
+    all.push_back(-std::ssize(shard));
+    all.insert(all.end(), shard.begin(), shard.end());
   }
   return fingerprint(std::as_bytes(std::span(all)));
 }
 
 void expect_each_sample_once(const Partition& partition, int64_t samples, const std::string& what) {
   std::vector<int> seen(static_cast<std::size_t>(samples));
-  for (const auto& share : partition) {
-    EXPECT_FALSE(share.empty()) << what;
-    for (const int64_t i : share) {
+  for (const auto& shard : partition) {
+    EXPECT_FALSE(shard.empty()) << what;
+    for (const int64_t i : shard) {
       ASSERT_TRUE(i >= 0 && i < samples) << what;
       ++seen[static_cast<std::size_t>(i)];
     }
@@ -74,11 +74,7 @@ TEST_P(EverySplit, PutsEverySampleOnExactlyOneWorker) {
       const std::string what = fmt::format("{} workers, balanced {}", workers, is_balanced);
       const bool has_equal_sizes =
           !GetParam().starts_with("label-mod") && !GetParam().starts_with("classes") && GetParam() != "quantity:0.5";
-      if (GetParam() == "classes:4" && workers < 3) {
-        EXPECT_NE(error_of([&] { make_partition(GetParam(), labels, 10, workers, 7); }), "") << what;
-        continue;
-      }
-      if (GetParam() == "label-mod" && workers > 10) {
+      if ((GetParam() == "classes:4" && workers < 3) || (GetParam() == "label-mod" && workers > 10)) {
         EXPECT_NE(error_of([&] { make_partition(GetParam(), labels, 10, workers, 7); }), "") << what;
         continue;
       }
@@ -100,7 +96,7 @@ INSTANTIATE_TEST_SUITE_P(Splits, EverySplit,
                                          "label:0", "label:37.5", "label:100", "label-mod", "classes:4", "quantity:0.5", "noise:0.1",
                                          "rotation:90"));
 
-// All but `dirichlet` also came out of a numpy program that has the published loop, fed with the same random numbers.
+// All but `dirichlet` were reproduced by a NumPy program that runs the published loop on the same random numbers.
 TEST(Split, GoldenHashes) {
   const std::map<std::string, uint64_t> golden = {
       {"iid", 5672970016744946793u},          {"dirichlet:0.1", 7192684706211529209u}, {"dirichlet-published:0.1", 14094671674193412825u},
@@ -129,12 +125,12 @@ TEST(Split, ClassesWithoutSamples) {
   for (const std::string spec : {"iid", "dirichlet:0.1", "dirichlet:1e-4", "dirichlet-published:10", "label:100"}) {
     expect_each_sample_once(make_partition(spec, labels, 10, 7, 3), 1000, spec);
   }
-  // Two classes, workers 3 and 7 of 10 would get all.
+  // With only these two classes, workers 3 and 7 would get all samples.
   EXPECT_NE(error_of([&] { make_partition("label-mod", labels, 10, 10, 3); }).find("without a sample"), std::string::npos);
 }
 
 TEST(Skew, HandComputed) {
-  // Of all 8 samples half are of each class; worker 0 has 3/4 and 1/4, the others one class.
+  // Each class has half of the 8 samples. Worker 0 has proportions 3/4 and 1/4, and the others have one class each.
   const std::vector<double> distances = skew_per_worker({{3, 1}, {0, 3}, {1, 0}});
   EXPECT_DOUBLE_EQ(distances[0], 0.25);
   EXPECT_DOUBLE_EQ(distances[1], 0.5);
@@ -178,7 +174,7 @@ TEST(Dirichlet, LargeAlphaIsTheGlobalMix) {
 
 // Dir(α) with K classes has E[Σ p_c²] = (α + 1) / (Kα + 1).
 // Fitting to equal sums changes that little for many workers.
-TEST(Dirichlet, SecondMomentIsThatOfTheDistribution) {
+TEST(Dirichlet, SecondMomentMatchesTheDistribution) {
   const auto labels = make_labels(100000, 10);
   for (const double alpha : {0.1, 1.0, 10.0}) {
     const auto histogram = class_histogram(make_partition(fmt::format("dirichlet:{}", alpha), labels, 10, 500, 1), labels, 10);
@@ -191,16 +187,16 @@ TEST(Dirichlet, SecondMomentIsThatOfTheDistribution) {
 }
 
 TEST(DirichletPublished, GroupsOfTenAreIndependentOfEachOther) {
-  // 32 workers, 32,000 samples: int(10 / 32 * 32000) = 10,000 a group. The groups' samples are consecutive parts of
-  // iid's permutation, and with equal groups the final cut keeps to their borders.
+  // With 32 workers and 32,000 samples, a group has int(10 / 32 * 32000) = 10,000. Groups are consecutive parts of the iid permutation, and
+  // the final cut falls on their boundaries.
   const auto labels = make_labels(32000, 10);
   const Partition whole = make_partition("iid", labels, 10, 1, 5);
   const Partition partition = make_partition("dirichlet-published:0.5", labels, 10, 32, 5);
   for (int group = 0; group < 4; ++group) {
     std::vector<int64_t> held;
     for (int w = 10 * group; w < std::min(32, 10 * group + 10); ++w) {
-      const auto& share = partition[static_cast<std::size_t>(w)];
-      held.insert(held.end(), share.begin(), share.end());
+      const auto& shard = partition[static_cast<std::size_t>(w)];
+      held.insert(held.end(), shard.begin(), shard.end());
     }
     std::vector<int64_t> expected(whole[0].begin() + 10000 * group, whole[0].begin() + std::min(32000, 10000 * (group + 1)));
     std::ranges::sort(held);
@@ -209,9 +205,9 @@ TEST(DirichletPublished, GroupsOfTenAreIndependentOfEachOther) {
   }
 }
 
-// Two workers, two classes of 10, a tiny alpha: each class goes whole to one of them, at random. If the second class
-// draws the worker that is full, its row is all zero and the last worker gets it: that splits the classes if the full
-// one was worker 0, and is drawn again if it was worker 1. So worker 0 has class 0 in two of three accepted draws.
+// With two workers, two classes and a tiny alpha, each class goes entirely to a random worker. If the second class draws the full worker,
+// its row is all zero and the last worker gets it. That draw is accepted if worker 0 was full and repeated if worker 1 was. Worker 0
+// therefore has class 0 in two of three accepted draws.
 TEST(DirichletPublished, AllZeroRowGoesToTheLastWorker) {
   std::vector<int32_t> labels(20);
   for (std::size_t i = 0; i < labels.size(); ++i) labels[i] = i % 2;
@@ -239,17 +235,17 @@ TEST(Label, HundredPercentOnTenWorkersIsOneClassEach) {
   const Partition sorted = make_partition("label:100", labels, 10, 10, 4);
   const auto histogram = class_histogram(sorted, labels, 10);
   for (std::size_t w = 0; w < 10; ++w) EXPECT_EQ(histogram[w][w], 500);
-  // Within a class the order is the permutation's, so shares are not in the order of the file.
+  // Samples of a class are in permutation order, not in file order.
   EXPECT_FALSE(std::ranges::is_sorted(sorted[0]));
 }
 
-// The rule in words, on eight samples, from the permutation that `iid` shows.
+// Applies the documented rule by hand to eight samples, using the permutation from `iid`.
 TEST(Label, FollowsItsRuleOnASmallCase) {
   const std::vector<int32_t> labels = {0, 1, 0, 1, 2, 2, 0, 1};
   const std::vector<int64_t> order = make_partition("iid", labels, 3, 1, 9)[0];
   std::vector<int64_t> sorted(order.begin(), order.begin() + 5);  // 62.5 % of 8
   std::ranges::stable_sort(sorted, {}, [&](int64_t i) { return labels[static_cast<std::size_t>(i)]; });
-  // Shares of the sorted five: 2, 2, 1. Shares of eight: 3, 3, 2. So the rest deals 1, 1, 1.
+  // The five sorted samples split 2, 2, 1 and the shard sizes are 3, 3, 2, so each worker gets one more.
   const Partition expected = {{sorted[0], sorted[1], order[5]}, {sorted[2], sorted[3], order[6]}, {sorted[4], order[7]}};
   EXPECT_EQ(make_partition("label:62.5", labels, 3, 3, 9), expected);
 }
@@ -259,7 +255,7 @@ TEST(LabelMod, TakesLabelsModuloWorkers) {
   EXPECT_EQ(make_partition("label-mod", labels, 5, 2, 1), (Partition{{0, 2, 4, 5, 7, 9}, {1, 3, 6, 8}}));
 }
 
-TEST(Classes, EveryWorkerHasSoManyAndEveryClassIsHeld) {
+TEST(Classes, EveryWorkerHasKClassesAndAllAreCovered) {
   const auto labels = make_labels(16000, 10);
   for (const int workers : {5, 10, 16, 40}) {
     const auto histogram = class_histogram(make_partition("classes:2", labels, 10, workers, 3), labels, 10);
@@ -272,23 +268,23 @@ TEST(Classes, EveryWorkerHasSoManyAndEveryClassIsHeld) {
     EXPECT_GE(least, 1);
     EXPECT_LE(most - least, 1) << workers;
   }
-  // Ten workers with all ten classes can have equal shares, to the rounding of each class.
-  for (const auto& share : make_partition("classes:10", labels, 10, 10, 3)) EXPECT_NEAR(static_cast<double>(share.size()), 1600, 10);
+  // Ten workers with all ten classes can have equal shards, up to rounding in each class.
+  for (const auto& shard : make_partition("classes:10", labels, 10, 10, 3)) EXPECT_NEAR(static_cast<double>(shard.size()), 1600, 10);
 }
 
 // Dir(α) over n workers: the mean of Σ p² is (α + 1) / (nα + 1).
-TEST(Quantity, SizesAreThoseOfTheDistribution) {
+TEST(Quantity, SizesMatchTheDistribution) {
   const auto labels = make_labels(20000, 10);
   double sum = 0;
   for (uint64_t seed = 0; seed < 200; ++seed)
-    for (const auto& share : make_partition("quantity:0.5", labels, 10, 10, seed))
-      sum += std::pow(static_cast<double>(share.size()) / 20000, 2) / 200;
+    for (const auto& shard : make_partition("quantity:0.5", labels, 10, 10, seed))
+      sum += std::pow(static_cast<double>(shard.size()) / 20000, 2) / 200;
   EXPECT_NEAR(sum / (1.5 / 6), 1.0, 0.1);
-  for (const auto& share : make_partition("quantity:1e6", labels, 10, 10, 1)) EXPECT_NEAR(static_cast<double>(share.size()), 2000, 20);
+  for (const auto& shard : make_partition("quantity:1e6", labels, 10, 10, 1)) EXPECT_NEAR(static_cast<double>(shard.size()), 2000, 20);
   expect_each_sample_once(make_partition("quantity:1e-6", labels, 10, 10, 1), 20000, "a tiny ALPHA leaves everyone a sample");
 }
 
-TEST(Groups, StayTogetherOnTheLightestWorker) {
+TEST(Groups, StayTogetherOnTheLeastLoadedWorker) {
   const std::vector<int32_t> labels(12);
   Dataset data;
   data.train.groups = {7, 7, -3, 7, 9, 9, 7, 2, 9, -3, 7, 4};  // sizes 5, 3, 2, 1, 1
@@ -298,16 +294,16 @@ TEST(Groups, StayTogetherOnTheLightestWorker) {
   const Partition one = {{0, 1, 3, 6, 10, 7}, {4, 5, 8, 2, 9, 11}}, other = {{0, 1, 3, 6, 10, 11}, {4, 5, 8, 2, 9, 7}};
   EXPECT_EQ(seen, (std::set{one, other}));
   EXPECT_EQ(error_of([&] { split(6, 1); }), "5 groups are too few for 6 workers");
-  EXPECT_NE(error_of([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a data set that names a group"), std::string::npos);
+  EXPECT_NE(error_of([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"), std::string::npos);
 }
 
-TEST(BadInput, OneSentenceEach) {
+TEST(BadInput, IsRejectedWithAMessage) {
   const auto labels = make_labels(100, 10);
   const auto message = [&](const std::string& spec, int workers = 4) {
     return error_of([&] { make_partition(spec, labels, 10, workers, 1); });
   };
   EXPECT_EQ(message("dirichlet:0"), "ALPHA of skew 'dirichlet' must be from 1e-06 to 1000000, not 0");
-  EXPECT_EQ(message("dirichlet"), "skew 'dirichlet' needs its ALPHA: dirichlet:ALPHA");
+  EXPECT_EQ(message("dirichlet"), "skew 'dirichlet' needs an argument: dirichlet:ALPHA");
   EXPECT_EQ(message("iid:3"), "skew 'iid' takes no argument, but '3' was given");
   EXPECT_EQ(message("iid", 0), "the number of workers must be at least 1, not 0");
   EXPECT_EQ(message("iid", 101), "100 samples are too few for 101 workers");
@@ -345,7 +341,7 @@ TEST(BadInput, OneSentenceEach) {
   EXPECT_NE(error_of([&] { make_partition("iid", std::vector<int32_t>{}, 10, 1, 1); }), "");
 }
 
-TEST(BalancedSubset, TakesAsManyOfEachClassAsPossible) {
+TEST(BalancedSubset, BalancesTheClasses) {
   const auto labels = make_labels(10000, 10);
   const auto subset = balanced_subset(labels, 10, 2003, 1);
   ASSERT_EQ(std::ssize(subset), 2003);
@@ -357,7 +353,7 @@ TEST(BalancedSubset, TakesAsManyOfEachClassAsPossible) {
   EXPECT_NE(subset, balanced_subset(labels, 10, 2003, 2));
 }
 
-TEST(BalancedSubset, FillsUpWhereAClassIsSmall) {
+TEST(BalancedSubset, CompensatesForSmallClasses) {
   const std::vector<int32_t> labels = {0, 0, 0, 0, 0, 0, 1, 2, 2, 2};
   EXPECT_EQ(class_histogram({balanced_subset(labels, 3, 7, 1)}, labels, 3)[0], (std::vector<int64_t>{3, 1, 3}));
   EXPECT_EQ(std::ssize(balanced_subset(labels, 3, 10, 1)), 10);

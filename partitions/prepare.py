@@ -31,14 +31,14 @@ COMMIT_EVERY = 512  # images
 
 
 def write_at(descriptor, data, offset):
-    """Writes all of `data`. After a short write, the next one raises the reason."""
+    """Writes all of `data`. After a short write, the next call raises the underlying error."""
     while data:
         written = os.pwrite(descriptor, data, offset)
         data, offset = data[written:], offset + written
 
 
 def open_locked(path):
-    """Opens or creates a file and excludes other runs from it."""
+    """Opens or creates a file and locks it against other runs."""
     file = open(os.open(path, os.O_RDWR | os.O_CREAT, 0o666), "r+b", buffering=0)
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -52,9 +52,9 @@ def open_locked(path):
 
 
 class PartialFile:
-    """The output while images are missing. It has its full length from the start, and pixels bypass HDF5, so a kill cannot damage it.
+    """The unfinished output. It is preallocated and pixel writes bypass HDF5, so killing the process cannot corrupt it.
 
-    Images are numbered through both parts. `keys` identifies the source of each image that is on disk, and is 0 for the others.
+    Images are numbered across train and test. `keys` identifies the source of each image that is on disk, and is 0 for the others.
     """
 
     def __init__(self, file):
@@ -201,7 +201,7 @@ def fill(partial, samples, options, keys):
     """Converts the missing images and shows the progress. Returns the number of unreadable ones."""
     missing = np.flatnonzero(partial.keys != np.array(keys, np.uint64)).tolist()
     if present := len(samples) - len(missing):
-        print(f"{present} images are there already")
+        print(f"{present} images are already converted")
     partial.commit({number: 0 for number in missing if partial.keys[number]})  # their files have changed
     convert = convert_files if samples[0].index is None else convert_archives
     results = convert(partial.descriptor, options, [samples[number] for number in missing], map(partial.slot, missing))
@@ -213,7 +213,7 @@ def fill(partial, samples, options, keys):
             changed.update(changes)
             if problem:
                 unreadable += 1
-                print(f"prepare: {problem}{'; it becomes grey' * options.grey}", file=sys.stderr)
+                print(f"prepare: {problem}{'; replaced with grey' * options.grey}", file=sys.stderr)
             else:
                 written[number] = keys[number]
             is_due = time.monotonic() - shown >= 5 or count == len(missing)
@@ -224,16 +224,16 @@ def fill(partial, samples, options, keys):
                 shown = time.monotonic()
                 speed = count / (shown - start)
                 left = datetime.timedelta(seconds=round((len(missing) - count) / speed))
-                print(f"{present + count} of {len(samples)} images, {speed:.0f} a second" + (f", {left} left" if left else ""))
+                print(f"{present + count} of {len(samples)} images, {speed:.0f} per second" + (f", {left} left" if left else ""))
     for change, count in sorted(changed.items()):
         print(f"{count} images were {change}")
     return unreadable
 
 
 def require_absent(path):
-    """Refuses to overwrite the output."""
+    """Raises DataError if the output already exists."""
     if os.path.lexists(path):
-        raise DataError(f"{path} exists already and is not overwritten")
+        raise DataError(f"{path} already exists and will not be overwritten")
 
 
 def prepare(options):
@@ -242,7 +242,7 @@ def prepare(options):
     if not options.out.parent.is_dir():
         raise DataError(f"{options.out} cannot be written: there is no folder {options.out.parent}")
     folder = ImageFolder(options.folder, options.resize)
-    print(f"{len(folder.train)} images for training and {len(folder.test)} for testing, of {len(folder.classes)} classes"
+    print(f"{len(folder.train)} images for training and {len(folder.test)} for testing, in {len(folder.classes)} classes"
           + f" and {len(folder.groups)} groups" * (len(folder.groups) > 1), *folder.omissions(), sep="\n")
     print("classes: " + ", ".join(folder.classes[:6]) + ", ..." * (len(folder.classes) > 6))
     if untested := sorted({sample.label for sample in folder.train} - {sample.label for sample in folder.test}):
@@ -284,7 +284,7 @@ def main(arguments):
     except OSError as error:
         parser.error(f"{error.filename or options.out}: {error.strerror or error}")
     except (MemoryError, concurrent.futures.BrokenExecutor):
-        parser.error(f"a process was killed or ran out of memory with --threads {options.threads}; the command resumes with any number")
+        parser.error(f"a process was killed or ran out of memory with --threads {options.threads}; rerun with any --threads to resume")
     except KeyboardInterrupt:
         print("prepare: interrupted; the same command resumes", file=sys.stderr)
         sys.exit(130)

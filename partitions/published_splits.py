@@ -18,15 +18,15 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-DATASET, LABELS_CRC = "fashion_mnist", 0x2ED6E46A  # the checksum tells its labels from MNIST's, whose file has the same name
-CLASSES, GROUP, MOST_DRAWS = 10, 10, 100_000
+DATASET, LABELS_CRC = "fashion_mnist", 0x2ED6E46A  # the checksum distinguishes it from MNIST, which has the same file name
+CLASSES, GROUP, MAX_DRAWS = 10, 10, 100_000
 
 
 def _dirichlet(random, labels, samples, workers, alpha, smallest):
-    """Divides each class of `samples` in Dirichlet proportions among the workers that still have less than an equal share.
+    """Divides each class of `samples` in Dirichlet proportions among the workers that still have less than an equal part.
     Draws again until every worker has `smallest` samples."""
     classes = [samples[labels[samples] == label] for label in range(CLASSES)]
-    for _ in range(MOST_DRAWS):
+    for _ in range(MAX_DRAWS):
         sizes, cuts = np.zeros(workers, dtype=int), []
         for members in classes:
             weights = random.dirichlet([alpha] * workers) * (sizes < len(samples) / workers)
@@ -36,28 +36,28 @@ def _dirichlet(random, labels, samples, workers, alpha, smallest):
             sizes += np.diff([0, *cuts[-1], len(members)])
         if sizes.min() >= smallest:
             return [np.concatenate(parts) for parts in zip(*map(np.split, classes, cuts))]
-    raise ValueError(f"none of {MOST_DRAWS} draws with alpha {alpha:g} gives each of {workers} workers {smallest} samples")
+    raise ValueError(f"none of {MAX_DRAWS} draws with alpha {alpha:g} gives each of {workers} workers {smallest} samples")
 
 
 def dpa(random, labels, workers, alpha):
-    """Returns the shares of DPA and Global Update Tracking, to the sample: Dirichlet within groups of ten workers, then equal cuts."""
+    """Returns the exact shards of DPA and Global Update Tracking: Dirichlet within groups of ten workers, then equal cuts."""
     if len(labels) % workers:
         raise ValueError(f"the rule dpa needs a number of workers that divides {len(labels)} samples, not {workers}")
-    firsts, shares = range(0, workers, GROUP), []
+    firsts, shards = range(0, workers, GROUP), []
     pools = np.split(random.permutation(len(labels)), int(GROUP / workers * len(labels)) * np.arange(1, len(firsts)))
     for first, pool in zip(firsts, pools):
         members = min(GROUP, workers - first)
-        shares += _dirichlet(random, labels, pool, members, alpha, max(1, len(pool) // (2 * members)))
-    return np.split(np.concatenate(shares), workers)
+        shards += _dirichlet(random, labels, pool, members, alpha, max(1, len(pool) // (2 * members)))
+    return np.split(np.concatenate(shards), workers)
 
 
 def niid_dirichlet(random, labels, workers, alpha):
-    """Returns unequal shares by the Dirichlet rule of NIID-Bench. The draws are our own."""
+    """Returns unequal shards by the Dirichlet rule of NIID-Bench. The draws are our own."""
     return _dirichlet(random, labels, random.permutation(len(labels)), workers, alpha, smallest=10)
 
 
 def niid_classes(random, labels, workers, count):
-    """Returns shares by the rule "#C=count" of NIID-Bench: worker i has class i and draws the others. The draws are our own."""
+    """Returns shards by the rule "#C=count" of NIID-Bench: worker i has class i and draws the others. The draws are our own."""
     if count not in range(1, CLASSES + 1) or workers < CLASSES:
         raise ValueError(f"the rule niid-classes needs 1 to {CLASSES} classes and {CLASSES} workers or more, not {count:g} and {workers}")
     held = [(worker + np.append(0, 1 + random.permutation(CLASSES - 1))[:int(count)]) % CLASSES for worker in range(workers)]
@@ -80,7 +80,7 @@ def split(name, labels, workers, seed):
 
 
 def read_labels(data=None, build=Path(__file__).resolve().parent.parent / "build"):
-    """Returns the training labels from below `data`, or from the places of data_folder.h. Raises ValueError."""
+    """Returns the training labels from below `data`, or from the default folders in data_folder.h. Raises ValueError."""
     user = Path(os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")) / "skewbench"
     places = [Path(data)] if data else [Path(share, "datasets") for share in (Path(build, "share"), user, "/usr/local/share", "/usr/share")]
     for path in (path for depth in range(4) for place in places for path in place.glob("*/" * depth + "train?labels*")):
@@ -89,34 +89,34 @@ def read_labels(data=None, build=Path(__file__).resolve().parent.parent / "build
             labels = (gzip.decompress(content) if content.startswith(b"\x1f\x8b") else content)[8:]
             if zlib.crc32(labels) == LABELS_CRC:
                 return np.frombuffer(labels, dtype=np.uint8)
-    raise ValueError(f"the training labels of {DATASET} are not in {', '.join(map(str, places))}; --data names their folder")
+    raise ValueError(f"the training labels of {DATASET} are not in {', '.join(map(str, places))}; specify their folder with --data")
 
 
 def write(path, name, labels, workers, seed):
-    """Writes a split atomically, in the format of partition_file.h. Its checksum covers the shares, whatever bytes HDF5 makes of them."""
-    shares = split(name, labels, workers, seed)
-    indices, offsets = np.concatenate(shares).astype("<i8"), np.cumsum([0, *map(len, shares)]).astype("<i8")
+    """Writes a split atomically, in the format of partition_file.h. Its checksum covers the shards, not the HDF5 bytes."""
+    shards = split(name, labels, workers, seed)
+    indices, offsets = np.concatenate(shards).astype("<i8"), np.cumsum([0, *map(len, shards)]).astype("<i8")
     path.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=path.parent) as folder:
         with h5py.File(Path(folder, path.name), "w") as file:
-            file.update(indices=indices, offsets=offsets, histogram=[np.bincount(labels[share], minlength=CLASSES) for share in shares])
+            file.update(indices=indices, offsets=offsets, histogram=[np.bincount(labels[shard], minlength=CLASSES) for shard in shards])
             file.attrs.update(schema="skewbench-partition", schema_version=1, dataset=DATASET, spec=name, seed=seed, workers=workers,
                               content_crc32=f"{zlib.crc32(indices.tobytes() + offsets.tobytes()):08x}")
         os.replace(Path(folder, path.name), path)
 
 
 def main():
-    """Writes the split that the command line names."""
+    """Writes the split given on the command line."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("split", help=FORMS)
     parser.add_argument("--seed", type=int, default=0, help="seed of NumPy's RandomState; DPA used 0, 1 and 2 [0]")
     parser.add_argument("--workers", type=int, default=16, help="number of workers [16]")
-    parser.add_argument("--data", help="folder of the data set")
+    parser.add_argument("--data", help="folder of the dataset")
     parser.add_argument("--out", type=Path, required=True, help="file to write; must not exist")
     options = parser.parse_args()
     try:
         if options.out.exists():
-            raise ValueError(f"{options.out} exists already and is not overwritten")
+            raise ValueError(f"{options.out} already exists and will not be overwritten")
         write(options.out, options.split, read_labels(options.data), options.workers, options.seed)
     except (ValueError, OSError) as error:
         sys.exit(f"published_splits: {error}")

@@ -20,7 +20,7 @@ LABELS = np.arange(3200) % 10
 
 def counts(name, workers):
     """Returns the class counts of each worker for seed 0."""
-    return np.array([np.bincount(LABELS[share], minlength=10) for share in published_splits.split(name, LABELS, workers, 0)])
+    return np.array([np.bincount(LABELS[shard], minlength=10) for shard in published_splits.split(name, LABELS, workers, 0)])
 
 
 class RulesTest(unittest.TestCase):
@@ -37,7 +37,7 @@ class RulesTest(unittest.TestCase):
         self.assertTrue(held.diagonal().all())
         self.assertEqual(held.sum(axis=1).tolist(), [2] * 10)
 
-    def test_impossible_splits_are_refused(self):
+    def test_impossible_splits_are_rejected(self):
         for name, workers in (("dpa", 16), ("dpa-0", 16), ("dpa-1", 7), ("dpa-1", 0), ("niid-classes-2.5", 10), ("niid-classes-2", 4)):
             with self.assertRaisesRegex(ValueError, "unknown|needs"):
                 counts(name, workers)

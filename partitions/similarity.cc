@@ -6,19 +6,19 @@
 #include <limits>
 
 #include "kernels/base/error.h"
-#include "partitions/shares.h"
+#include "partitions/shards.h"
 
 namespace skewbench::partitions {
 namespace {
 
-constexpr int64_t kMostLookedAt = 10000;  // training samples, as in the source
-constexpr int kSteps = 10;                // of Lloyd's
+constexpr int64_t kMaxSubsetSize = 10000;  // training samples, as in Dick et al.
+constexpr int kSteps = 10;                 // Lloyd iterations
 constexpr std::size_t kFeatures = 32;
 
 using Point = std::array<int16_t, kFeatures>;
 
 int64_t distance(const Point& a, const Point& b) {
-  int32_t sum = 0;  // features are at most some 1,000
+  int32_t sum = 0;  // features are at most about 1,000
   for (std::size_t f = 0; f < kFeatures; ++f) sum += (a[f] - b[f]) * (a[f] - b[f]);
   return sum;
 }
@@ -31,17 +31,17 @@ std::size_t nearest(const Point& to, const std::vector<Point>& points) {
   return best;
 }
 
-/// The samples looked at, and how any sample is compared with them.
-class Likeness {
+/// A random projection and the projected training samples that are clustered.
+class ProjectedSubset {
  public:
-  Likeness(const Dataset& dataset, uint64_t seed) : shape_(dataset.shape), signs_(static_cast<std::size_t>(shape_.elements())) {
-    REQUIRE(shape_.type == SampleType::u8, "skew 'similar' compares bytes, and the samples of {} are numbers", dataset.name);
-    REQUIRE(dataset.larger.empty(), "skew 'similar' compares training and test images, and those of {} differ in size", dataset.name);
+  ProjectedSubset(const Dataset& dataset, uint64_t seed) : shape_(dataset.shape), signs_(static_cast<std::size_t>(shape_.elements())) {
+    REQUIRE(shape_.type == SampleType::u8, "skew 'similar' needs uint8 samples, but those of {} are floats", dataset.name);
+    REQUIRE(dataset.larger.empty(), "skew 'similar' compares training and test images, but those of {} differ in size", dataset.name);
     Random random = partition_random(seed, 0, Draw::signs);
     for (Point& signs : signs_)
       for (uint32_t bits = random.bits(); int16_t& sign : signs) sign = bits & 1 ? 1 : -1, bits >>= 1;
     numbers = permutation(dataset.train.count, partition_random(seed, 0, Draw::order));
-    numbers.resize(static_cast<std::size_t>(std::min(dataset.train.count, kMostLookedAt)));
+    numbers.resize(static_cast<std::size_t>(std::min(dataset.train.count, kMaxSubsetSize)));
     for (const int64_t i : numbers) points.push_back(point(dataset.train, i));
   }
 
@@ -58,7 +58,7 @@ class Likeness {
     return features;
   }
 
-  std::vector<int64_t> numbers;  // in the training set
+  std::vector<int64_t> numbers;  // indices into the training set
   std::vector<Point> points;
 
  private:
@@ -80,7 +80,7 @@ struct Cluster {
   }
 };
 
-/// k-means++: each further centre is a point, the likelier the farther it is from the others, by the square.
+/// k-means++ seeding: draws each centre with probability proportional to its squared distance from the nearest earlier one.
 std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Random random) {
   std::vector<Point> centres = {points[random.below(points.size())]};
   std::vector<int64_t> square(points.size(), std::numeric_limits<int64_t>::max());
@@ -98,7 +98,7 @@ std::vector<Point> draw_centres(const std::vector<Point>& points, int count, Ran
 void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
   const std::size_t n = clusters.size(), least = std::max<std::size_t>(1, points.size() / (2 * n)), most = (2 * points.size() + n - 1) / n;
   const auto size = [](const Cluster& cluster) { return cluster.members.size(); };
-  for (;;) {  // the sum of squared sizes falls each time
+  for (;;) {  // terminates because the sum of squared sizes decreases
     Cluster& smallest = *std::ranges::min_element(clusters, {}, size);
     if (size(smallest) >= least && size(*std::ranges::max_element(clusters, {}, size)) <= most) return;
     Cluster& neighbour = *std::ranges::min_element(clusters, {}, [&](const Cluster& other) {
@@ -117,43 +117,42 @@ void balance(std::vector<Cluster>& clusters, const std::vector<Point>& points) {
 }  // namespace
 
 Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed) {
-  const Likeness looked_at(dataset, seed);
-  REQUIRE(workers <= std::ssize(looked_at.points), "skew 'similar' looks at {} samples: too few for {} workers", looked_at.points.size(),
+  const ProjectedSubset subset(dataset, seed);
+  REQUIRE(workers <= std::ssize(subset.points), "skew 'similar' clusters {} samples, too few for {} workers", subset.points.size(),
           workers);
-  std::vector<Point> centres = draw_centres(looked_at.points, workers, partition_random(seed, 0, Draw::centres));
+  std::vector<Point> centres = draw_centres(subset.points, workers, partition_random(seed, 0, Draw::centres));
   std::vector<Cluster> clusters;
   for (int step = 0; step < kSteps; ++step) {
     clusters.clear();
     for (const Point& centre : centres) clusters.push_back({centre, {}});
-    for (std::size_t i = 0; i < looked_at.points.size(); ++i) clusters[nearest(looked_at.points[i], centres)].members.push_back(i);
-    for (std::size_t w = 0; w < centres.size(); ++w) clusters[w].centre_on(looked_at.points), centres[w] = clusters[w].centre;
+    for (std::size_t i = 0; i < subset.points.size(); ++i) clusters[nearest(subset.points[i], centres)].members.push_back(i);
+    for (std::size_t w = 0; w < centres.size(); ++w) clusters[w].centre_on(subset.points), centres[w] = clusters[w].centre;
   }
-  balance(clusters, looked_at.points);
+  balance(clusters, subset.points);
 
-  std::vector<std::size_t> worker_of(looked_at.points.size());
+  std::vector<std::size_t> worker_of(subset.points.size());
   std::vector<bool> is_placed(static_cast<std::size_t>(dataset.train.count));
   Partition partition;
   for (std::size_t w = 0; w < clusters.size(); ++w) {
     partition.emplace_back();
     for (const std::size_t i : clusters[w].members) {
       worker_of[i] = w;
-      partition[w].push_back(looked_at.numbers[i]);
-      is_placed[static_cast<std::size_t>(looked_at.numbers[i])] = true;
+      partition[w].push_back(subset.numbers[i]);
+      is_placed[static_cast<std::size_t>(subset.numbers[i])] = true;
     }
   }
   for (int64_t i = 0; i < dataset.train.count; ++i)
-    if (!is_placed[static_cast<std::size_t>(i)])
-      partition[worker_of[nearest(looked_at.point(dataset.train, i), looked_at.points)]].push_back(i);
+    if (!is_placed[static_cast<std::size_t>(i)]) partition[worker_of[nearest(subset.point(dataset.train, i), subset.points)]].push_back(i);
   return partition;
 }
 
 std::vector<int32_t> best_workers(const Dataset& dataset, const Partition& partition, uint64_t seed) {
-  const Likeness looked_at(dataset, seed);
+  const ProjectedSubset subset(dataset, seed);
   std::vector<int32_t> worker_of(static_cast<std::size_t>(dataset.train.count)), best;
   for (std::size_t w = 0; w < partition.size(); ++w)
     for (const int64_t i : partition[w]) worker_of[static_cast<std::size_t>(i)] = static_cast<int32_t>(w);
   for (int64_t i = 0; i < dataset.test.count; ++i)
-    best.push_back(worker_of[static_cast<std::size_t>(looked_at.numbers[nearest(looked_at.point(dataset.test, i), looked_at.points)])]);
+    best.push_back(worker_of[static_cast<std::size_t>(subset.numbers[nearest(subset.point(dataset.test, i), subset.points)])]);
   return best;
 }
 

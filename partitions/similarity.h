@@ -1,12 +1,12 @@
-// Similar samples on one worker: dispatching by similarity.
+// Partitions by similarity: each worker gets one cluster of samples.
 //
-// A sample of the training set is clustered by k-means++ and Lloyd's steps, one cluster a worker; clusters below half their mean size are
-// merged into the nearest, and the largest are dealt in two, until none is below half or above twice the mean. Every other training sample
-// goes where the most similar one of those is, and so do test samples: a question goes to the worker that knows it best.
+// A subset of the training set is clustered with k-means++ and Lloyd's algorithm. Small clusters are merged into the nearest one and the
+// largest are halved until all are between half and twice the mean size. Every other training sample, and every test sample, goes to the
+// worker of its nearest neighbour in the subset.
 //
-// Dick et al., "Data driven resource allocation for distributed learning", AISTATS 2017, and its code, TravisBarryDick/dddml_julia. Ours:
-// distances are those of 32 random projections of the bytes, a merged cluster is replaced at once, so that there are always as many as
-// workers, and replication is 1, because here a sample is on one worker.
+// Source: Dick et al., "Data driven resource allocation for distributed learning", AISTATS 2017, and TravisBarryDick/dddml_julia. This
+// version differs in three ways. Distances use 32 random projections of the bytes. A merged cluster is replaced immediately, so there is
+// always one per worker. The replication factor is 1.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +17,10 @@
 
 namespace skewbench::partitions {
 
-/// Refuses samples that are not bytes. All in integers: the same everywhere.
+/// Rejects samples that are not u8. Uses integer arithmetic, so the result is the same on every platform.
 Partition similar_partition(const Dataset& dataset, int workers, uint64_t seed);
 
-/// [test sample] -> the worker that knows it best, by a partition of similar_partition() with the same seed.
+/// Returns the worker for each test sample. `partition` must come from similar_partition() with the same seed.
 std::vector<int32_t> best_workers(const Dataset& dataset, const Partition& partition, uint64_t seed);
 
 }  // namespace skewbench::partitions

@@ -13,7 +13,7 @@ constexpr int kWaves = 4, kMaxPeriods = 3;
 constexpr double kContrast = 60, kNoise = 60;  // grey levels
 constexpr int64_t kMaxBytes = int64_t{1} << 36;
 
-enum Stream : uint32_t { kPatterns = 0, kTrain = 1, kTest = 2 };  // the "worker" of the random numbers
+enum Stream : uint32_t { kPatterns = 0, kTrain = 1, kTest = 2 };  // passed to Random as the worker
 
 struct Recipe {
   int64_t height, width, channels, classes, train, test;
@@ -32,11 +32,11 @@ Recipe parse_recipe(const std::string& text) {
   REQUIRE(separators == "xx,,,", "synthetic data is described by HxWxC,CLASSES,TRAIN,TEST, not '{}'", text);
   const Recipe recipe{numbers[0], numbers[1], numbers[2], numbers[3], numbers[4], numbers[5]};
   constexpr int64_t kMaxSide = 1 << 14, kMaxCount = 1 << 30;
-  const bool is_sound = std::ranges::all_of(numbers, [](int64_t n) { return n >= 1; }) && recipe.height <= kMaxSide &&
+  const bool is_valid = std::ranges::all_of(numbers, [](int64_t n) { return n >= 1; }) && recipe.height <= kMaxSide &&
                         recipe.width <= kMaxSide && recipe.channels <= kMaxSide && recipe.classes <= kMaxSide &&
                         recipe.train <= kMaxCount && recipe.test <= kMaxCount &&
                         recipe.height * recipe.width * recipe.channels <= kMaxBytes / (recipe.train + recipe.test);
-  REQUIRE(is_sound, "synthetic data '{}' has a number that is zero, negative or too large (64 GiB in all)", text);
+  REQUIRE(is_valid, "synthetic data '{}' has a number that is zero, negative or too large (the limit is 64 GiB in total)", text);
   return recipe;
 }
 
@@ -47,7 +47,7 @@ Pattern draw_pattern(const Recipe& recipe, Random random) {
   Pattern pattern(static_cast<std::size_t>(recipe.height * recipe.width * recipe.channels));
   for (int64_t c = 0; c < recipe.channels; ++c) {
     for (int wave = 0; wave < kWaves; ++wave) {
-      // Whole periods, so the pattern wraps around; not both zero, so it is no constant.
+      // Whole periods make the pattern wrap around. At least one is nonzero, so it is not constant.
       const auto down = static_cast<double>(random.below(kMaxPeriods + 1));
       const auto right = static_cast<double>(random.below(kMaxPeriods + (down > 0)) + (down == 0));
       const double phase = random.uniform();
@@ -98,7 +98,6 @@ Dataset make_synthetic(const std::string& recipe_text, uint64_t seed) {
     patterns.push_back(draw_pattern(recipe, Random(seed, kPatterns, static_cast<uint32_t>(k), Purpose::synthetic_data)));
   }
   Dataset dataset;
-  dataset.name = "synthetic";
   dataset.shape = {SampleType::u8, {recipe.height, recipe.width, recipe.channels}};
   dataset.classes = static_cast<int>(recipe.classes);
   dataset.source = fmt::format("synthetic:{}x{}x{},{},{},{} with seed {}", recipe.height, recipe.width, recipe.channels, recipe.classes,

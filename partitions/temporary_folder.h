@@ -1,4 +1,4 @@
-// A folder for the files of one test, removed with it.
+// A temporary folder that is removed when the test ends.
 #pragma once
 
 #include <stdlib.h>
@@ -17,7 +17,7 @@ class TemporaryFolder {
  public:
   TemporaryFolder() {
     std::string pattern = (std::filesystem::temp_directory_path() / "skewbench_XXXXXX").string();
-    REQUIRE(mkdtemp(pattern.data()), "no folder {} can be made", pattern);
+    REQUIRE(mkdtemp(pattern.data()), "cannot create folder {}", pattern);
     path_ = pattern;
   }
   ~TemporaryFolder() {
@@ -39,7 +39,7 @@ class TemporaryFolder {
   std::filesystem::path path_;
 };
 
-/// What `call` throws as an Error, or "" if it throws none.
+/// Returns the message of the Error that `call` throws, or "" if it does not throw.
 template <class Call>
 std::string error_of(Call&& call) {
   try {

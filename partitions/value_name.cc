@@ -26,24 +26,24 @@ namespace fs = std::filesystem;
 constexpr std::size_t kDigits = 8;
 
 fs::path find_file(const std::string& path, const std::string& folder) {
-  for (const fs::path& place : {fs::path(folder) / path, fs::path(path)}) {  // the same where `path` is absolute
+  for (const fs::path& place : {fs::path(folder) / path, fs::path(path)}) {  // identical if `path` is absolute
     std::error_code error;
     if (!fs::exists(place, error)) continue;
-    REQUIRE(fs::is_regular_file(place, error), "{} is no file", place.string());
+    REQUIRE(fs::is_regular_file(place, error), "{} is not a file", place.string());
     return place;
   }
-  fail("{} is missing{}; --data names the folder of a case's files", path, folder.empty() ? "" : " in " + folder);
+  fail("{} is missing{}; specify its folder with --data", path, folder.empty() ? "" : " in " + folder);
 }
 
-/// What a file of build/bin/prepare says itself; nothing for any other.
-std::optional<std::string> written_digits(const fs::path& path) {
+/// Returns the checksum stored in the file, as by build/bin/prepare, if there is one.
+std::optional<std::string> stored_checksum(const fs::path& path) {
   hdf5::silence();
   return H5Fis_hdf5(path.c_str()) > 0 ? hdf5::read_text(hdf5::open_input(path), kContentDigits) : std::nullopt;
 }
 
-/// As `crc32 FILE` and Python's zlib.crc32 print it.
-std::string content_digits(const fs::path& path) {
-  if (const auto digits = written_digits(path)) return *digits;
+/// Returns the checksum, formatted like the output of `crc32 FILE` (equal to Python's zlib.crc32).
+std::string content_checksum(const fs::path& path) {
+  if (const auto digits = stored_checksum(path)) return *digits;
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
   REQUIRE(file, "{} cannot be opened: {}", path.string(), std::strerror(errno));
   std::vector<unsigned char> buffer(1 << 18);
@@ -53,7 +53,7 @@ std::string content_digits(const fs::path& path) {
   return fmt::format("{:08x}", crc);
 }
 
-/// Where "@1a2b3c4d" begins at the end of a name; its length without one.
+/// Returns the length of a name without its optional "@1a2b3c4d" suffix.
 std::size_t name_length(const std::string& typed) {
   const std::size_t at = typed.size() - std::min(typed.size(), kDigits + 1);
   const bool has_digits =
@@ -70,15 +70,16 @@ std::string one_spelling(std::string_view text) {
   while (at != end) {
     double number = 0;
     int64_t integer = 0;
-    const auto [behind, error] = std::from_chars(at, end, number);
-    const auto [behind_integer, integer_error] = std::from_chars(at, end, integer);
-    const bool is_integer = behind_integer == behind;
+    const auto [number_end, error] = std::from_chars(at, end, number);
+    const auto [integer_end, integer_error] = std::from_chars(at, end, integer);
+    const bool is_integer = integer_end == number_end;
     if (is_integer && integer_error == std::errc()) spelled += fmt::format("{}", integer);
     else if (!is_integer && error == std::errc() && std::isfinite(number)) spelled += fmt::format("{}", number + 0.0);  // -0 is 0
-    else spelled.append(at, behind);
-    const char* const next = std::find_if(behind, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
+    else spelled.append(at, number_end);
+    const char* const next =
+        std::find_if(number_end, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
     const char* const rest = next == end ? end : next + 1;
-    spelled.append(behind, rest);
+    spelled.append(number_end, rest);
     at = rest;
   }
   return spelled;
@@ -87,13 +88,13 @@ std::string one_spelling(std::string_view text) {
 NamedValue name_by_content(const std::string& value, const std::string& folder, bool is_only_named) {
   const auto [kind, typed, has_argument] = split_argument(value);
   if (kind != "file") return {value, value};
-  REQUIRE(!typed.empty(), "'{}' names no file: file:PATH", value);
+  REQUIRE(!typed.empty(), "'{}' lacks a path: expected file:PATH", value);
   const std::size_t length = name_length(typed);
   if (is_only_named && length < typed.size()) return {value, ""};
   const fs::path path = find_file(typed.substr(0, length), folder);
-  const std::string digits = content_digits(path);
-  REQUIRE(length == typed.size() || typed.substr(length + 1) == digits, "{} has other content than '{}': its CRC-32 is {}", path.string(),
-          value, digits);
+  const std::string digits = content_checksum(path);
+  REQUIRE(length == typed.size() || typed.substr(length + 1) == digits, "{} does not match '{}': its CRC-32 is {}", path.string(), value,
+          digits);
   return {fmt::format("file:{}@{}", path.filename().string(), digits), "file:" + path.string()};
 }
 

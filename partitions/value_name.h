@@ -1,27 +1,27 @@
-// One name for each value of an option, so that a case has one string: numbers in one spelling, files by their content.
+// Canonicalises option values so that each case has exactly one string. Numbers are normalised and files are named by content.
 #pragma once
 
 #include <string>
 
 namespace skewbench::partitions {
 
-/// A value with each number in it written as its value is: "label:80.0" -> "label:80", "decay:2:1e-1" -> "decay:2:0.1". A
-/// number begins the text or follows one of ":,=x", so that resnet20 is a name. `file:PATH` stays as it is.
+/// Normalises every number in a value: "label:80.0" -> "label:80", "decay:2:1e-1" -> "decay:2:0.1". A number must start the text or follow
+/// one of ":,=x", so resnet20 is a name. `file:PATH` is unchanged.
 std::string one_spelling(std::string_view text);
 
-/// The attribute of such a file with the CRC-32 of its labels and images, in eight digits.
+/// HDF5 attribute in which a file stores the CRC-32 of its labels and images, as eight hexadecimal digits.
 inline constexpr const char* kContentDigits = "content_crc32";
 
-/// A value like that of --dataset, --skew or --topology. For `file:PATH` two spellings, for any other value twice that.
+/// A value of an option such as --dataset, --skew or --topology. The two fields differ only for `file:PATH`.
 struct NamedValue {
   std::string name;     ///< "file:birds.h5@1a2b3c4d": the file without its folder, and the CRC-32 of its content
   std::string located;  ///< "file:images/birds.h5"
 };
 
-/// Reads the whole file, 0.7 s a GB on one core, unless build/bin/prepare made it and wrote into it what its content adds up to. A
-/// relative PATH is looked for in `folder`, then where the program runs. PATH may end in @ and eight digits, as a name does: a file of
-/// other content is refused with both numbers. So are a file that is missing and what is no regular file. With `is_only_named` such a name
-/// is taken at its word, whether the file is there or not, and `located` is empty.
+/// Resolves `file:PATH` and computes its checksum. This reads the whole file (0.7 s per GB on one core) unless build/bin/prepare stored the
+/// checksum in it. A relative PATH is looked up in `folder`, then in the working directory. PATH may end in @ and the expected checksum.
+/// Throws if that differs, or if the file is missing or not a regular file. With `is_only_named`, a name with a checksum is accepted
+/// without accessing the file, and `located` is empty.
 NamedValue name_by_content(const std::string& value, const std::string& folder, bool is_only_named = false);
 
 }  // namespace skewbench::partitions

@@ -1,4 +1,4 @@
-"""Public data sets: make data against a server on 127.0.0.1, and the folders in which programs find them."""
+"""Tests make data against a server on 127.0.0.1, and the search for dataset folders."""
 
 import contextlib
 import hashlib
@@ -26,7 +26,7 @@ BINARY = RECORDS.tobytes()
 PICKLED = pickle.dumps({"coarse_labels": RECORDS[:, 0].tolist(), "fine_labels": RECORDS[:, 1].tolist(), "data": RECORDS[:, 2:]}, 2)
 
 
-class InOwnHome(unittest.TestCase):
+class TemporaryHome(unittest.TestCase):
     def setUp(self):
         self.stack = contextlib.ExitStack()
         self.addCleanup(self.stack.close)
@@ -38,7 +38,7 @@ class InOwnHome(unittest.TestCase):
         (self.home / name).write_bytes(content)
 
 
-class Fetch(InOwnHome):
+class Fetch(TemporaryHome):
     def setUp(self):
         super().setUp()
         archives = []
@@ -79,7 +79,7 @@ class Fetch(InOwnHome):
         self.write(self.target / "test.bin", b"edited")
         self.assertRaisesRegex(SystemExit, "cannot be used .*test.bin.*move it away", self.fetch, mirror)
 
-    def test_another_folder_leaves_home_alone_and_may_hold_the_unpacked_archive(self):
+    def test_into_bypasses_home_and_accepts_an_unpacked_archive(self):
         self.target, into = self.home / "scratch/cifar-100", f"--into={self.home}/scratch"
         self.fetch(self.serve(self.archive), into)
         self.assertFalse(fetch.user_folder().exists())
@@ -94,7 +94,7 @@ class Fetch(InOwnHome):
         self.write("cifar-100-binary/test.bin", BINARY[::-1])
         for sentence, option in [
             ("tar.gz has the MD5 checksum .*, not the published", self.serve(self.archive[::-1])),
-            (f"broke off after 100 of {len(self.archive)} bytes", self.serve(self.archive[:100])),
+            (f"closed after 100 of {len(self.archive)} bytes", self.serve(self.archive[:100])),
             ("failed: Status 404", self.serve(b"", 404)),
             ("test has the MD5 checksum", f"--from={self.home}/cifar-100-python"),
             ("test.bin has the SHA1 checksum", f"--from={self.home}/cifar-100-binary"),
@@ -110,7 +110,7 @@ class Fetch(InOwnHome):
             shutil.rmtree(self.target)
 
 
-class Search(InOwnHome):
+class Search(TemporaryHome):
     def setUp(self):
         super().setUp()
         (self.home / "moved/bin").mkdir(parents=True)
@@ -137,10 +137,10 @@ class Search(InOwnHome):
             self.write(f"{number}/._train-images.idx3-ubyte", b"resource fork")
             self.assertIn("over 16 workers", self.partition("--data", self.home / str(number)))
 
-    def test_the_error_names_what_is_there(self):
+    def test_the_error_lists_the_folder_contents(self):
         self.write("data/cifar-10-batches-py/data_batch_1", b"")
         self.assertRegex(self.partition("--dataset", "cifar10", "--data", self.home / "data"),
-                         "holds cifar-10-batches-py.*make data DATASET=cifar10.*FROM=.*Python version")
+                         "contains cifar-10-batches-py.*make data DATASET=cifar10.*FROM=.*Python version")
 
 
 if __name__ == "__main__":

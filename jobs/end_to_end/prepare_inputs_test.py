@@ -1,4 +1,4 @@
-"""build/bin/prepare with the images and folders that cameras, editors and operating systems produce."""
+"""Tests build/bin/prepare with the images and folders that cameras, editors and operating systems produce."""
 
 import os
 import shutil
@@ -18,7 +18,7 @@ class Inputs(PrepareCase):
         with h5py.File(self.out / out) as file:
             return file[name][()] if name in file else file.attrs[name]
 
-    def test_pixels_are_pillows_but_upright_and_scaled_to_8_bits(self):
+    def test_pixels_match_pillow_except_for_orientation_and_16_bits(self):
         image, gamma = picture(3, 8, 8), PngImagePlugin.PngInfo()
         gamma.add(b"gAMA", struct.pack(">I", 100000))
         image.putalpha(77)
@@ -56,7 +56,7 @@ class Inputs(PrepareCase):
         for line in ("5 hidden", "2 broken links", "2 links to an", "1 folders without", "1 images outside", "1 other files (*.heic)"):
             self.assertIn(f"left out: {line}", output)
 
-    def test_annotations_of_other_editors_and_other_folder_names(self):
+    def test_other_annotation_encodings_and_folder_names(self):
         for name in ("Train/a/0", "Train/b/0", "Valid/images/0", "Valid/images/1", "Test/0"):
             self.add(f"{name}.png", picture(0, 8, 8))
         for encoding in ("utf-8-sig", "utf-16"):

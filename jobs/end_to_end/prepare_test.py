@@ -1,4 +1,4 @@
-"""build/bin/prepare: folders of images become one file, whatever ends it on the way, and train learns from that file."""
+"""Tests that build/bin/prepare converts image folders, survives interruptions and writes files that train can use."""
 
 import os
 import re
@@ -16,14 +16,14 @@ OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4"}
 
 
 def picture(seed, height, width):
-    """Smooth, so that a JPEG of it is near it."""
+    """Returns a smooth image, which JPEG compression barely changes."""
     y, x = np.mgrid[:height, :width] / 16
     waves = [np.sin(x * np.cos(seed + c) + y * np.sin(seed + c) + seed) for c in range(3)]
     return Image.fromarray((127.5 + 120 * np.stack(waves, -1)).astype(np.uint8))
 
 
 def fitted(image, side, size):
-    """What torchvision's Resize and CenterCrop make of it."""
+    """Returns the result of torchvision's Resize and CenterCrop."""
     width, height = image.size
     image = image.resize((side * width // min(image.size), side * height // min(image.size)), Image.Resampling.BILINEAR)
     left, top = (image.width - size) // 2, (image.height - size) // 2
@@ -52,7 +52,7 @@ class PrepareCase(TrainTest):
 
 
 class PrepareTest(PrepareCase):
-    def test_a_folder_as_imagenet_has_it(self):
+    def test_imagenet_layout(self):
         train, test = [], []
         for number, (part, height, width) in enumerate([("train", 60, 90), ("train", 75, 50), ("train", 33, 32), ("val", 64, 65)] * 2):
             image = picture(number, height, width)
@@ -60,11 +60,10 @@ class PrepareTest(PrepareCase):
                      **{} if number else {"quality": 95, "subsampling": 0})
             (train if part == "train" else test).append(image)
         (self.folder / "images/train/a/notes.txt").write_text("no image")
-        code, output, errors = self.prepare("--size", "24", "--resize", "32")
-        self.assertEqual(code, 0, errors)
-        self.assertIn("6 images for training and 2 for testing, of 2 classes and 2 groups\nleft out: 1 other files (*.txt)", output)
+        output = self.prepared("--size", "24", "--resize", "32")
+        self.assertIn("6 images for training and 2 for testing, in 2 classes and 2 groups\nleft out: 1 other files (*.txt)", output)
         with h5py.File(self.out / "x.h5") as file:
-            # Of a class in the order of their paths: places first.
+            # Images of a class are sorted by path, so by place first.
             order = [0, 2, 1, 3, 5, 4]
             self.assertEqual(file["train/labels"][()].tolist(), [0, 0, 0, 1, 1, 1])
             self.assertEqual(file["train/groups"][()].tolist(), [0, 0, 1, 0, 0, 1])
@@ -113,11 +112,11 @@ class PrepareTest(PrepareCase):
         self.assertFalse((self.out / "y.h5").exists())
         code, output, errors = self.prepare(*options, "2", out="y.h5")
         self.assertEqual(code, 0, errors)
-        self.assertIn("images are there already", output)
+        self.assertIn("images are already converted", output)
         self.assertEqual((self.out / "x.h5").read_bytes(), (self.out / "y.h5").read_bytes())
-        self.assertIn("exists already", self.prepare(*options, "1")[2])
+        self.assertIn("already exists", self.prepare(*options, "1")[2])
 
-    def test_damaged_images_are_named_and_cost_no_finished_work(self):
+    def test_damaged_images_are_reported_and_finished_work_is_kept(self):
         paths = [self.add(f"cats/{number:02}.jpg", picture(number, 40, 40)) for number in range(25)]
         whole = paths[0].read_bytes()
         for path, content in zip(paths, (whole[:-30], b"<html>", whole[:30], b"\x89PNG\r\n\x1a\n" + bytes(90))):
@@ -126,24 +125,24 @@ class PrepareTest(PrepareCase):
         self.assertEqual(code, 1)
         self.assertRegex(errors, "".join(f"prepare: {re.escape(str(path))} .*\n" for path in paths[:4]) + "prepare: 4 of 25 images")
         self.assertIn("was started with other images or sizes", self.prepare("--size", "8")[2])
-        self.assertRegex(self.prepare("--size", "9", "--grey", out="grey.h5")[2], "cats/03.jpg .* it becomes grey")
+        self.assertRegex(self.prepare("--size", "9", "--grey", out="grey.h5")[2], "cats/03.jpg .* replaced with grey")
         with h5py.File(self.out / "grey.h5") as file:
             self.assertEqual(np.unique(file["train/images"][:4]).tolist(), [128])
         for path in paths[:3]:
             path.unlink()
         for name in ("cats/03.jpg", "cats/20.jpg", "apes/0.jpg"):  # repaired, edited, added
             self.add(name, picture(99, 20, 20))
-        self.assertIn("20 images are there already", self.prepared("--size", "9"))
+        self.assertIn("20 images are already converted", self.prepared("--size", "9"))
         self.prepared("--size", "9", out="y.h5")
         self.assertEqual((self.out / "x.h5").read_bytes(), (self.out / "y.h5").read_bytes())
         self.assertEqual(sorted(os.listdir(self.out)), ["grey.h5", "x.h5", "y.h5"])
 
-    def test_a_folder_of_another_form_is_refused(self):
+    def test_unsupported_layouts_are_rejected(self):
         image = picture(0, 9, 9)
         self.add("train/a/0.png", image)
         for sentence, change in [
             ("has a folder train, but no images in val or test; .*", lambda: None),
-            ("images has no images for testing: .*val needs the class folders that train has; .*", lambda: self.add("val/0.png", image)),
+            ("images has no images for testing: .*val needs the same class folders as train; .*", lambda: self.add("val/0.png", image)),
             ("val/b/0.png is of class 'b', which has no training images", lambda: self.add("val/b/0.png", image)),
         ]:
             change()
@@ -153,7 +152,7 @@ class PrepareTest(PrepareCase):
         self.assertEqual(list(self.out.iterdir()), [])
 
     def add_archives(self, **changes):
-        """ImageNet-32 of 44 images, stored and deflated, with labels of several types; `changes` replace arrays of the third archive."""
+        """Writes 44 images as stored and deflated ImageNet-32 archives with mixed label types. `changes` applies to the third."""
         random = np.random.default_rng(1)
         images, labels = random.integers(0, 256, (44, 32, 32, 3), np.uint8), random.integers(0, 1000, 44)
         labels[:2] = 0, 999
@@ -169,9 +168,7 @@ class PrepareTest(PrepareCase):
 
     def test_imagenet_32(self):
         images, labels, _ = self.add_archives()
-        code, output, errors = self.prepare("--size", "32")
-        self.assertEqual(code, 0, errors)
-        self.assertIn("40 images for training and 4 for testing, of 1000 classes", output)
+        self.assertIn("40 images for training and 4 for testing, in 1000 classes", self.prepared("--size", "32"))
         with h5py.File(self.out / "x.h5") as file, h5py.File(self.out / "by_hand.h5", "w") as by_hand:
             for part, which in (("train", slice(40)), ("test", slice(40, 44))):
                 by_hand[f"{part}/images"], by_hand[f"{part}/labels"] = images[which], labels[which]
@@ -185,28 +182,26 @@ class PrepareTest(PrepareCase):
                 losses.append(file["loss"][()].tolist())
         self.assertEqual(*losses)
 
-    def test_imagenet_32_goes_on_within_an_archive(self):
+    def test_imagenet_32_resumes_within_an_archive(self):
         images, labels, _ = self.add_archives()
         self.assertEqual(self.prepare("--size", "32")[0], 0)
-        with h5py.File(self.out / "x.h5", "r+") as file:  # as a kill after 6 images leaves it
+        with h5py.File(self.out / "x.h5", "r+") as file:  # simulate a kill after 6 images
             digits = file.attrs.pop("content_crc32")
             file["train/images"][6:] = 0
             file["test/images"][:] = 0
             file["source_keys"][6:] = 0
         self.assertEqual(digits, f"{zlib.crc32(labels.astype(np.int32).tobytes() + images.tobytes()):08x}")
         (self.out / "x.h5").rename(self.out / "x.h5.partial")
-        code, output, errors = self.prepare("--size", "32")
-        self.assertEqual(code, 0, errors)
-        self.assertIn("6 images are there already", output)
+        self.assertIn("6 images are already converted", self.prepared("--size", "32"))
         with h5py.File(self.out / "x.h5") as file:
             self.assertEqual(file.attrs["content_crc32"], digits)
             np.testing.assert_array_equal(np.concatenate([file["train/images"], file["test/images"]]), images)
 
-    def test_archives_that_are_damaged_or_of_another_form_are_refused(self):
+    def test_damaged_or_malformed_archives_are_rejected(self):
         pickled = self.folder / "images/train_data_batch_1"
         pickled.parent.mkdir()
         pickled.touch()
-        self.assert_unprepared(".*images has no train_data_batch_1.npz: ImageNet-32 is read in its npz form, not in the pickled one")
+        self.assert_rejected(".*images has no train_data_batch_1.npz: ImageNet-32 must be in npz format, not pickled")
         right = np.arange(1, 5)
         for sentence, changes in [
             ("labels of ARCHIVE are float64 \\(4,\\), expected integers \\[images\\]", {"labels": right / 1}),
@@ -218,26 +213,24 @@ class PrepareTest(PrepareCase):
             ("data of ARCHIVE are int16 .*", {"data": np.zeros((4, 3072), np.int16)}),
         ]:
             *_, folder = self.add_archives(**changes)
-            self.assert_unprepared(sentence.replace("ARCHIVE", str(folder / "train_data_batch_3.npz")))
+            self.assert_rejected(sentence.replace("ARCHIVE", str(folder / "train_data_batch_3.npz")))
         *_, folder = self.add_archives()
         stored, deflated = folder / "train_data_batch_9.npz", folder / "train_data_batch_10.npz"
         whole = stored.read_bytes()
         stored.write_bytes(whole[:-1])
-        self.assert_unprepared(f"{stored} is damaged: .*")
+        self.assert_rejected(f"{stored} is damaged: .*")
         stored.unlink()
-        self.assert_unprepared(".*images has no train_data_batch_9.npz: .*")
+        self.assert_rejected(".*images has no train_data_batch_9.npz: .*")
         self.assertEqual(list(self.out.iterdir()), [])
         stored.write_bytes(whole)
         for path in (stored, deflated):
             whole = path.read_bytes()
             path.write_bytes(whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:])
-            self.assert_unprepared(f"{path} is damaged: .*")
+            self.assert_rejected(f"{path} is damaged: .*")
             path.write_bytes(whole)
-        code, output, errors = self.prepare("--size", "32")
-        self.assertEqual(code, 0, errors)
-        self.assertIn("36 images are there already", output)
+        self.assertIn("36 images are already converted", self.prepared("--size", "32"))
 
-    def assert_unprepared(self, sentence):
+    def assert_rejected(self, sentence):
         code, _, errors = self.prepare("--size", "32")
         self.assertEqual(code, 1)
         self.assertRegex(errors, f"^prepare: {sentence}\n$")

@@ -158,7 +158,7 @@ class NamesAndSizes(TrainTest):
             ("samples", {"workers": "65"}),
             ("all_reduce_sgd: .*complete", {"algorithm": "all_reduce_sgd"}),
             ("relaysgd: .*tree", {"algorithm": "relaysgd"}),
-            ("8x8 .* 9 pixels: at most 8", {"augment": "crop:9"}),
+            ("8x8 .* 9 pixels of padding: the maximum is 8", {"augment": "crop:9"}),
             ("mlp", {"norm": "batch"}),
         ]:
             self.assert_refused(sentence, *small(**changes))

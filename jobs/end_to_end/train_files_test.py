@@ -75,17 +75,17 @@ class OwnImages(FilesTest):
             ("no dataset test/labels", {"test_labels": None}),
             ("train/images .* 3 dimensions, expected 4: samples, height, width, channels", {"train_images": images[..., 0]}),
             ("train/images .* uint8", {"train_images": images.astype(np.int8)}),
-            ("train/images .* no integers", {"train_images": images.astype(np.float32)}),
+            ("train/images .* integer type", {"train_images": images.astype(np.float32)}),
             ("train/images .* no samples", {"train_images": images[:0], "train_labels": labels[:0]}),
             ("test/images .* no height", {"test_images": images[:, :0]}),
-            ("test/images .* 6x5x3 pixels, train/images of 5x5x3", {"train_images": images[:, 1:]}),
+            ("test/images .* 6x5x3, but train/images has 5x5x3", {"train_images": images[:, 1:]}),
             (r"\[24, 3, 6, 5\], which looks like channels first", {"train_images": images.transpose(0, 3, 1, 2)}),
             (r"channel 2 .* constant at 255 .*numpy.delete\(images, 2, axis=3\)", {"train_images": images | np.uint8([0, 0, 255])}),
             ("all training images are blank", {"train_images": 0 * images}),
             ("is incomplete: run the same prepare command", {"source_keys": [0]}),
             ("23 labels for 24 images", {"train_labels": labels[1:]}),
             ("train/labels .* 2 dimensions", {"train_labels": labels[:, None]}),
-            ("train/labels .* no integers", {"train_labels": labels.astype(float)}),
+            ("train/labels .* integer type", {"train_labels": labels.astype(float)}),
             ("label -1 at item 0", {"train_labels": labels - 1}),
             ("label 65536 at item 2, expected 0 to 65535", {"train_labels": labels.astype(np.uint64) * 32768}),
             ("label .* at item 0", {"train_labels": np.full(24, 2**64 - 1, np.uint64)}),
@@ -100,11 +100,11 @@ class OwnImages(FilesTest):
         self.assert_refused("x.h5 is not a readable HDF5 file", *options)
         with h5py.File(path, "w") as file:  # as a writer that was stopped leaves it
             file.create_dataset("train/images", images.shape, np.uint8, chunks=(5, *SHAPE))[:5] = images[:5]
-        self.assert_refused("train/images .* was not written to its end", *options)
-        self.assert_refused("no file", *small(**OWN, dataset=f"file:{self.folder}"))
+        self.assert_refused("train/images .* was not written completely", *options)
+        self.assert_refused("is not a file", *small(**OWN, dataset=f"file:{self.folder}"))
         self.assert_refused("a file is named file:PATH", *small(**OWN, dataset=str(path)))
         self.assert_refused("x.h5 is a file, not a folder", *small(**OWN, data=str(path)))
-        self.assert_refused("none.h5 is missing in /nowhere; --data names", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2)
+        self.assert_refused("none.h5 is missing in /nowhere; .* --data", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2)
 
     def test_probable_mistakes_give_a_warning(self):
         path = self.folder / "x.h5"
@@ -161,7 +161,7 @@ class Names(FilesTest):
             self.assertEqual(file["partition/class_histogram"][()].tolist(), (16 * np.eye(4, dtype=int)).tolist())
         before = digits(edges)
         edges.write_text("0 1\n1 2\n2 3\n3 0\n")
-        self.assert_refused(f"edges.txt has other content than 'file:edges.txt@{before}': its CRC-32 is {digits(edges)}",
+        self.assert_refused(f"edges.txt does not match 'file:edges.txt@{before}': its CRC-32 is {digits(edges)}",
                             "--case", case, "--data", str(self.folder))
 
     def test_ranks_with_other_files_are_refused(self):
@@ -175,9 +175,9 @@ class Names(FilesTest):
         own = {**OWN, "dataset": "file:birds.h5", "data": str(self.folder), "skew": "file:split.h5"}
         code, _, errors = self.run_train(*small(**own), "--out", str(self.out / "x.h5"))
         self.assertEqual(code, 0, errors)
-        self.assert_refused("split.h5 divides file:birds.h5@.* over 2 workers, not 3", *small(**{**own, "workers": "3"}), out="y.h5")
+        self.assert_refused("split.h5 .* of file:birds.h5@.* over 2 workers, not 3", *small(**{**own, "workers": "3"}), out="y.h5")
         write(self.folder / "birds.h5", train_labels=np.arange(24) // 8)
-        self.assert_refused("split.h5 divides file:birds.h5@.*, not file:birds.h5@", *small(**own), out="y.h5")
+        self.assert_refused("split.h5 .* of file:birds.h5@.*, not file:birds.h5@", *small(**own), out="y.h5")
 
 
 if __name__ == "__main__":

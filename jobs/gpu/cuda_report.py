@@ -1,11 +1,10 @@
-"""What every CUDA kernel takes and moves, without a GPU: python -m jobs.gpu.cuda_report [--build build] [--only REGEX]
+"""Reports resource usage and memory traffic of CUDA kernels without a GPU: python -m jobs.gpu.cuda_report [--build build] [--only REGEX]
 
-First table: registers, spills, stack, shared memory, occupancy, width of the global accesses and tensor-core
-instructions, from what nvcc, ptxas, cuobjdump and nvdisasm say; and whether it is what kernels/resources.toml expects.
-Second table, where BUILD/cuda/counts.json is (make cuda-report writes it): bytes and instructions that the translated
-kernels counted on the CPU, against the bytes that any version must move, and the least time on an A100 and an H100. That
-is a prediction from documented peaks (gpus.toml), no measurement. Exit code 1 where a kernel is not as expected.
---json FILE writes both.
+The first table shows registers, spills, stack, shared memory, occupancy, global access widths and tensor-core instructions, as
+reported by nvcc, ptxas, cuobjdump and nvdisasm. The exit code is 1 if a kernel violates kernels/resources.toml.
+The second table needs BUILD/cuda/counts.json, which make cuda-report writes. It shows the bytes and instructions counted on the
+CPU, the minimum bytes for any kernel version, and a lower bound on the time on an A100 and an H100. That bound is predicted from
+documented peaks (gpus.toml), not measured.
 """
 
 import argparse
@@ -22,7 +21,7 @@ from jobs.gpu import cuda_resources, cuda_tools
 ROOT = Path(__file__).resolve().parents[2]
 
 def launches_of(counts):
-    """{mangled kernel: its launches} over all counted cases."""
+    """Returns {mangled kernel: its launches} over all counted cases."""
     launches = {}
     for case in counts:
         for launch in case["launches"]:
@@ -31,7 +30,7 @@ def launches_of(counts):
 
 
 def occupancy_of(kernel, gpus, launches):
-    """Occupancy as it was launched on the CPU; else with as many threads as __launch_bounds__ names; else None."""
+    """Returns (threads, dynamic shared bytes, Occupancy) from the counted launches or else __launch_bounds__, or None if unknown."""
     if kernel.architecture == cuda_resources.PTX:
         return None
     gpu = next(gpu for gpu in gpus.values() if gpu["architecture"] == kernel.architecture)
@@ -59,19 +58,19 @@ def resource_rows(kernels, gpus, launches):
 
 def traffic_rows(counts, gpus, tensor_kernels):
     names = list(gpus)
-    yield ("case", "least", "asked for", "ratio", "instr.", *(part for name in names for part in (name, "bound by")))
+    yield ("case", "minimum", "requested", "ratio", "instr.", *(part for name in names for part in (name, "bound by")))
     yield ("", "[B]", "[B]", "", "/thread", *(part for _ in names for part in ("[us]", "")))
     for case in counts:
         least = case["least_bytes_read"] + case["least_bytes_written"]
-        asked = sum(launch["bytes_read"] + launch["bytes_written"] for launch in case["launches"])
+        requested = sum(launch["bytes_read"] + launch["bytes_written"] for launch in case["launches"])
         instructions = sum(launch["instructions"] for launch in case["launches"])
         threads = sum(launch["blocks"] * launch["threads"] for launch in case["launches"])
         tensor = any(launch["kernel"] in tensor_kernels for launch in case["launches"])
         cells = []
         for gpu in gpus.values():
-            prediction = gpu_model.predict(gpu, least, asked, case["flops"], instructions, tensor)
+            prediction = gpu_model.predict(gpu, least, requested, case["flops"], instructions, tensor)
             cells += [f"{1e6 * prediction.seconds:.2f}", prediction.bound]
-        yield (case["case"], least, asked, f"{asked / least:.2f}", f"{instructions / threads:.0f}", *cells)
+        yield (case["case"], least, requested, f"{requested / least:.2f}", f"{instructions / threads:.0f}", *cells)
 
 
 def print_table(rows):
@@ -84,7 +83,7 @@ def print_table(rows):
 
 
 def plain(value):
-    """As JSON has it. dataclasses.asdict takes a Counter's items for things to count."""
+    """Converts a value to JSON types. dataclasses.asdict would corrupt a Counter by counting its items."""
     if is_dataclass(value):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
     if isinstance(value, dict):
@@ -95,13 +94,13 @@ def plain(value):
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="resources and traffic of every CUDA kernel, without a GPU")
+    parser = argparse.ArgumentParser(description="Reports resource usage and memory traffic of CUDA kernels without a GPU.")
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--only", default="", metavar="REGEX", help="only kernels whose name matches")
-    parser.add_argument("--json", metavar="FILE", help="write both tables there")
+    parser.add_argument("--json", metavar="FILE", help="also write both tables to FILE")
     options = parser.parse_args(arguments)
     if not shutil.which("nvcc"):
-        print("cuda_report: there is no nvcc here, so there are no CUDA kernels to report on", file=sys.stderr)
+        print("cuda_report: nvcc was not found, so there are no CUDA kernels to report on", file=sys.stderr)
         return 1
     build = Path(options.build).resolve()
     try:
@@ -120,12 +119,12 @@ def main(arguments):
     if counts:
         tensor_kernels = {kernel.mangled for kernel in kernels if kernel.code.tensor}
         cases = [case for case in counts if re.search(options.only, case["case"])]
-        print("\n# Traffic, counted on the CPU, and the least time it can take: a PREDICTION from documented peaks, not yet run on a GPU.")
-        print("# least: what any version must move. asked for: what the threads load and store; caches serve what exceeds the least.")
+        print("\n# Traffic counted on the CPU. Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU.")
+        print("# minimum: bytes that any version must move. requested: bytes that threads load and store. Caches serve the difference.")
         print_table(traffic_rows(cases, gpus, tensor_kernels))
         counted = {launch["kernel"] for case in counts for launch in case["launches"]}
         if uncounted := sorted({kernel.name for kernel in shown if kernel.mangled not in counted}):
-            print(f"# In no case above: {', '.join(uncounted)}")
+            print(f"# Not launched by any case above: {', '.join(uncounted)}")
     if options.json:
         Path(options.json).write_text(json.dumps({"schema": 1, "kernels": [plain(kernel) for kernel in kernels], "counts": counts},
                                                  indent=1))

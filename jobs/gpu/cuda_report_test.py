@@ -1,6 +1,6 @@
-"""The report on CUDA kernels: its readers on texts of every tool, its rules on kernels that break one each, and the build.
+"""Tests the CUDA report: its parsers on sample output, and its checks on kernels that each violate one rule.
 
-The last class is the test of the kernels themselves. Where nvcc is, missing tools and missing builds fail.
+BuildTest checks the real kernels. If nvcc is installed, a missing tool or build is a failure.
 """
 
 import contextlib
@@ -105,7 +105,7 @@ class ReadersTest(unittest.TestCase):
         self.assertEqual(summary.loop_stores, Counter({1: 1}))
         self.assertEqual((summary.local, summary.loop_tensor, summary.instructions), (1, 1, 16))
 
-    def test_a_jump_back_alone_is_no_loop(self):
+    def test_a_backward_jump_alone_is_not_a_loop(self):
         summary = sass.summarise(sass.parse(SASS)["_Z1gPf"])
         self.assertEqual((summary.loads, summary.loop_loads, summary.loop_stores), (Counter({4: 2}), Counter(), Counter()))
 
@@ -140,8 +140,8 @@ class ReadersTest(unittest.TestCase):
         }.items():
             self.assertEqual(cuda_tools.short_name(long), short)
 
-    def test_a_tool_that_is_nowhere_is_named(self):
-        with self.assertRaisesRegex(cuda_tools.ToolError, "no_such_tool is neither beside nvcc nor on PATH"):
+    def test_a_missing_tool_is_reported(self):
+        with self.assertRaisesRegex(cuda_tools.ToolError, "no_such_tool was not found next to nvcc"):
             cuda_tools.find_tool("no_such_tool", [])
 
     def test_a_tool_in_a_wheel(self):
@@ -153,7 +153,7 @@ class ReadersTest(unittest.TestCase):
 
 
 class ModelTest(unittest.TestCase):
-    """Against NVIDIA's occupancy calculator, worked by hand."""
+    """Expected values were worked out by hand, following NVIDIA's occupancy calculator."""
 
     def occupancy(self, gpu, *launch):
         found = gpu_model.occupancy(gpu_model.load_gpus()[gpu], *launch)
@@ -162,7 +162,7 @@ class ModelTest(unittest.TestCase):
     def test_occupancy(self):
         self.assertEqual(self.occupancy("A100", 256, 32, 0), (64, "warps"))
         self.assertEqual(self.occupancy("A100", 32, 16, 0), (32, "blocks"))
-        self.assertEqual(self.occupancy("A100", 256, 33, 0), (48, "registers"))  # 40 a thread, 48 warps
+        self.assertEqual(self.occupancy("A100", 256, 33, 0), (48, "registers"))  # 40 per thread, 48 warps
         self.assertEqual(self.occupancy("A100", 128, 255, 0), (8, "registers"))
         self.assertEqual(self.occupancy("A100", 256, 32, 48 * 1024), (24, "shared memory"))  # 3 x 49 KiB of 164
         self.assertEqual(self.occupancy("H100", 256, 32, 48 * 1024), (32, "shared memory"))  # 4 x 49 KiB of 228
@@ -189,7 +189,7 @@ class RulesTest(unittest.TestCase):
         self.assertEqual(self.broken({"loads": 16, "load_share": 0.8}, loads=Counter({16: 4, 4: 4})), "")
         self.assertEqual(self.broken({"tensor": "HMMA"}, tensor=Counter({"HMMA.1688": 2}), loop_tensor=2), "")
 
-    def test_what_falls_back_is_named(self):
+    def test_violations_are_reported(self):
         self.assertIn("spills registers: 0 bytes stored, 8 loaded", self.broken({}, usage=cuda_tools.Usage(255, spill_loads=8)))
         self.assertIn("uses local memory: a stack of 16 bytes", self.broken({}, usage=cuda_tools.Usage(32, stack=16)))
         self.assertIn("1 accesses", self.broken({}, local=1))
@@ -198,18 +198,18 @@ class RulesTest(unittest.TestCase):
         self.assertIn("has no global load at all", self.broken({"loads": 16}))
         self.assertIn("no HMMA in a loop: no tensor-core instruction", self.broken({"tensor": "HMMA"}))
         self.assertIn("no HMMA in a loop", self.broken({"tensor": "HMMA"}, tensor=Counter({"HMMA.1688": 2})))
-        self.assertIn("takes 129 registers, more than 128", self.broken({"registers": 128}, usage=cuda_tools.Usage(129)))
+        self.assertIn("uses 129 registers, more than 128", self.broken({"registers": 128}, usage=cuda_tools.Usage(129)))
 
-    def test_whatever_matches_a_name_holds_and_matches_one(self):
+    def test_all_matching_patterns_apply_and_each_must_match(self):
         kernels = [self.kernel("a_kernel<1>"), self.kernel("a_kernel<4>"), self.kernel("b_kernel")]
         expected = {"a_*": {"registers": 31}, "a_kernel<4>": {"registers": 40, "tensor": "HMMA"}}
         found = cuda_resources.check_all(kernels, expected)
         self.assertEqual(len(found), 2, found)
-        self.assertIn("a_kernel<1> on sm_80 takes 32 registers, more than 31", found[0])
+        self.assertIn("a_kernel<1> on sm_80 uses 32 registers, more than 31", found[0])
         self.assertIn("a_kernel<4> on sm_80 has no HMMA", found[1])
         self.assertIn("there is no kernel c*", cuda_resources.check_all(kernels, {"c*": {}})[-1])
 
-    def test_a_file_that_means_nothing(self):
+    def test_invalid_expectations_are_reported(self):
         with tempfile.TemporaryDirectory() as root:
             path = Path(root) / "kernels/resources.toml"
             path.parent.mkdir(parents=True)

@@ -1,18 +1,16 @@
-"""The resources of every CUDA kernel of a build, and whether they are as expected.
+"""Reads the resource usage of every CUDA kernel in a build and checks it.
 
-One call of nvcc leaves PTX, cubins and ptxas' report of kernels/OP/FILE.cu in BUILD/cuda/kernels/OP/FILE. No kernel may spill
-or use local memory. What else must hold is data: in kernels/resources.toml a heading matches names of kernels as a shell
-matches files, and whatever matches holds.
+nvcc leaves the PTX, cubins and ptxas report of kernels/OP/FILE.cu in BUILD/cuda/kernels/OP/FILE. No kernel may spill or use local
+memory. Further requirements are in kernels/resources.toml. Its headings are glob patterns for kernel names, and all matches apply.
 
     ["add_*<4>"]
-    loads = 16         # bytes: so wide is every global load in its loops; in the whole kernel where it has no loop with one
+    loads = 16         # width in bytes of every global load in loops, or in the whole kernel if no loop has one
     stores = 16
-    load_share = 0.8   # instead of every load: of the bytes so many; say in a comment what the rest is (store_share too)
-    tensor = "HMMA"    # this instruction stands in a loop
-    registers = 128    # at most so many a thread
+    load_share = 0.8   # require that width for only this fraction of the bytes; explain the rest in a comment (also store_share)
+    tensor = "HMMA"    # this instruction must appear in a loop
+    registers = 128    # maximum per thread
 """
 
-import re
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
@@ -25,7 +23,7 @@ try:
 except ImportError:  # before Python 3.11
     import tomli as tomllib
 
-PTX = "ptx"  # beside the architectures: what the translator and later GPUs get
+PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
 KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "tensor": str, "registers": int}
 CODE_KEYS = set(KEYS) - {"registers"}
 
@@ -38,7 +36,7 @@ class Kernel:
     source: str  # its .cu file
     architecture: str  # or PTX, which has no registers yet
     usage: cuda_tools.Usage
-    code: sass.Summary | None  # None: not disassembled, as read_build() was told
+    code: sass.Summary | None  # None if read_build() skipped disassembly
     most_threads: int = 0  # from __launch_bounds__; 0: not given
     problems: list = field(default_factory=list)
 
@@ -52,68 +50,68 @@ class Kernel:
 
 
 def sources(root, build):
-    """The .cu files of operations: those of kernels/cuda_on_cpu test the translator and are not held to anything."""
+    """Returns (.cu file, folder of nvcc's intermediates) pairs. The test kernels in kernels/cuda_on_cpu are exempt."""
     found = sorted(path for path in (root / "kernels").rglob("*.cu") if "cuda_on_cpu" not in path.parts)
     return [(path.relative_to(root), build / "cuda" / path.relative_to(root).with_suffix("")) for path in found]
 
 
 def read_file(source, kept, expected=None):
-    """The kernels of one .cu file, on every architecture; for `expected` see read_build()."""
+    """Returns the kernels of one .cu file for every architecture. See read_build() for `expected`."""
     stem = kept.name
     ptxas_txt, ptx = kept / "ptxas.txt", kept / f"{stem}.ptx"
     cubins = {architecture: kept / f"{stem}.{architecture}.cubin" for architecture in cuda_tools.ARCHITECTURES}
     for file in (ptxas_txt, ptx, *cubins.values()):
         if not file.exists():
-            raise cuda_tools.ToolError(f"{source} is not built, or nvcc refused it: {file} is missing")
-    said, text = cuda_tools.parse_ptxas(ptxas_txt.read_text()), ptx.read_text()
+            raise cuda_tools.ToolError(f"{source} was not built or failed to compile: {file} is missing")
+    ptxas, text = cuda_tools.parse_ptxas(ptxas_txt.read_text()), ptx.read_text()
     limits, functions = cuda_tools.block_limits(text), ptx_text.parse(text)
     names = cuda_tools.demangle(functions)
-    asks_for_code = expected is None or any(CODE_KEYS & set(table_of(expected, name)) for name in names.values())
+    needs_code = expected is None or any(CODE_KEYS & set(table_of(expected, name)) for name in names.values())
     kernels = [Kernel(names[mangled], mangled, str(source.parent), str(source), PTX, cuda_tools.Usage(), sass.summarise(function),
                       limits.get(mangled, 0)) for mangled, function in functions.items()]
     for architecture, cubin in cubins.items():
         usages = cuda_tools.parse_usage(cuda_tools.run(cuda_tools.find_tool("cuobjdump"), "-res-usage", cubin))
         code = None
-        if asks_for_code or any(usage.stack or usage.local for usage in usages.values()):
+        if needs_code or any(usage.stack or usage.local for usage in usages.values()):
             code = sass.parse(cuda_tools.disassemble(cubin))
         for mangled, usage in sorted(usages.items()):
-            if (code is not None and mangled not in code) or mangled not in names or (mangled, architecture) not in said:
+            if (code is not None and mangled not in code) or mangled not in names or (mangled, architecture) not in ptxas:
                 raise cuda_tools.ToolError(f"{source}: {mangled} has registers, but no code or no report for {architecture}")
-            reported = said[mangled, architecture]
+            reported = ptxas[mangled, architecture]
             usage.spill_stores, usage.spill_loads, usage.barriers = reported.spill_stores, reported.spill_loads, reported.barriers
             kernel = Kernel(names[mangled], mangled, str(source.parent), str(source), architecture, usage,
                             code and sass.summarise(code[mangled]), limits.get(mangled, 0))
             if usage.registers != reported.registers:
-                kernel.problems.append(f"the cubin has {usage.registers} registers, ptxas said {reported.registers}: rebuild")
+                kernel.problems.append(f"the cubin has {usage.registers} registers, but ptxas reported {reported.registers}: rebuild")
             kernels.append(kernel)
     return kernels
 
 
 def read_build(root, build, expected=None):
-    """Every kernel of the build. Given what is `expected`, files are disassembled only if a table asks for something of the
-    code, or a kernel has a stack (without one no local memory is used): half a second each."""
+    """Returns every kernel of the build. Disassembly takes half a second per file. If `expected` is given, it is skipped unless a
+    requirement concerns the machine code or a kernel has a stack, without which it cannot use local memory."""
     with ThreadPoolExecutor(max_workers=2) as pool:
         return [kernel for kernels in pool.map(lambda pair: read_file(*pair, expected), sources(root, build)) for kernel in kernels]
 
 
 def table_of(expected, name):
-    """What holds for a kernel: the tables whose headings match its name, later ones first."""
+    """Returns a kernel's requirements by merging all matching tables. Later tables take precedence."""
     return {key: value for pattern, table in expected.items() if fnmatchcase(name, pattern) for key, value in table.items()}
 
 
 def load_expectations(root):
-    """{pattern: table}, and what is wrong with the file."""
+    """Returns {pattern: table} and a list of errors in the file."""
     path = root / "kernels/resources.toml"
     try:
         expected = tomllib.loads(path.read_text(encoding="utf-8"))
     except tomllib.TOMLDecodeError as error:
         return {}, [f"{path}: {error}"]
-    return expected, [f"{path}: {pattern} has {key} = {value!r}, which means nothing" for pattern, table in expected.items()
+    return expected, [f"{path}: {pattern} has the invalid entry {key} = {value!r}" for pattern, table in expected.items()
                       for key, value in table.items() if key not in KEYS or type(value) is not KEYS[key]]
 
 
 def check(kernel, table):
-    """Sentences on what `kernel` does not keep."""
+    """Returns a message for each requirement that `kernel` violates."""
     usage, code, problems = kernel.usage, kernel.code, list(kernel.problems)
     if usage.spill_stores or usage.spill_loads:
         problems.append(f"spills registers: {usage.spill_stores} bytes stored, {usage.spill_loads} loaded")
@@ -135,12 +133,12 @@ def check(kernel, table):
     if tensor and not (code.loop_tensor and all(opcode.startswith(tensor) for opcode in code.tensor)):
         problems.append(f"has no {tensor} in a loop: {', '.join(code.tensor) or 'no tensor-core instruction'}")
     if usage.registers > table.get("registers", 255):
-        problems.append(f"takes {usage.registers} registers, more than {table['registers']}")
+        problems.append(f"uses {usage.registers} registers, more than {table['registers']}")
     return problems
 
 
 def check_all(kernels, expected):
-    """Sentences for everything that is not as expected; fills in each kernel's own."""
+    """Returns messages for all violations and sets each kernel's `problems`."""
     for kernel in kernels:
         kernel.problems = check(kernel, table_of(expected, kernel.name))
     problems = [f"{kernel.source}: {kernel.name} on {kernel.architecture} {problem}" for kernel in kernels for problem in kernel.problems]
@@ -151,8 +149,3 @@ def check_all(kernels, expected):
 def histogram(counter):
     """{16: 8, 4: 2} -> '8x16 2x4'"""
     return " ".join(f"{number}x{width}" for width, number in sorted(counter.items(), reverse=True)) or "-"
-
-
-def version_of(name):
-    found = re.search(r"_v(\d+)_", name)
-    return int(found[1]) if found else 0

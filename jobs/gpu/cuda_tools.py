@@ -1,9 +1,10 @@
-"""NVIDIA's binary tools and what they and ptxas say about kernels: where they are, what they print, short names.
+"""Finds NVIDIA's binary tools, parses their output and that of ptxas, and shortens kernel names.
 
-cuobjdump and nvdisasm come with most toolkits; where they do not, jobs/setup/cuda_tools.txt pins them from PyPI and
-`make setup` installs them into the build's Python environment, whose wheels hide them in a folder of their own.
+Most toolkits include cuobjdump and nvdisasm. Otherwise `make setup` installs the PyPI wheels pinned in jobs/setup/cuda_tools.txt
+into the build's Python environment. The wheels put the tools in a package folder, not on PATH.
 """
 
+import math
 import re
 import shutil
 import subprocess
@@ -15,11 +16,11 @@ ARCHITECTURES = ("sm_80", "sm_90")
 
 
 class ToolError(Exception):
-    """One sentence for the user."""
+    """An error whose message is shown to the user."""
 
 
 def find_tool(name, path=sys.path):
-    """Beside nvcc, on PATH, or in this Python's packages; throws where it is nowhere."""
+    """Looks for a tool next to nvcc, on PATH and in this Python's packages. Raises ToolError if it is missing."""
     nvcc = shutil.which("nvcc")
     beside = [Path(nvcc).parent / name] if nvcc else []
     on_path = [Path(found)] if (found := shutil.which(name)) else []
@@ -27,7 +28,7 @@ def find_tool(name, path=sys.path):
     for tool in beside + on_path + packaged:
         if tool.is_file():
             return tool
-    raise ToolError(f"{name} is neither beside nvcc nor on PATH nor among the Python packages of {sys.executable}: make setup installs it")
+    raise ToolError(f"{name} was not found next to nvcc, on PATH or in the Python packages of {sys.executable}: make setup installs it")
 
 
 def run(*command):
@@ -38,7 +39,7 @@ def run(*command):
 
 
 def disassemble(cubin):
-    """nvdisasm's text, kept beside the cubin: a call takes half a second."""
+    """Returns nvdisasm's output, cached next to the cubin because a call takes half a second."""
     kept = cubin.with_suffix(".sass")
     if not kept.exists() or kept.stat().st_mtime < cubin.stat().st_mtime:
         text = run(find_tool("nvdisasm"), "-c", cubin)
@@ -48,7 +49,7 @@ def disassemble(cubin):
 
 @dataclass
 class Usage:
-    """What one kernel takes on one architecture. Bytes are per thread, shared memory per block."""
+    """Resource usage of one kernel on one architecture. Sizes are bytes per thread, except shared memory, which is per block."""
 
     registers: int = 0
     stack: int = 0
@@ -60,7 +61,7 @@ class Usage:
 
 
 def parse_usage(text):
-    """{mangled kernel: Usage} of `cuobjdump -res-usage`."""
+    """Parses the output of `cuobjdump -res-usage` into {mangled kernel: Usage}."""
     usages, name = {}, None
     for line in text.splitlines():
         if found := re.match(r"\s*Function (\S+):", line):
@@ -72,7 +73,7 @@ def parse_usage(text):
 
 
 def parse_ptxas(text):
-    """{(mangled kernel, architecture): Usage} of what `ptxas -v` says."""
+    """Parses the output of `ptxas -v` into {(mangled kernel, architecture): Usage}."""
     usages, key = {}, None
     for line in text.splitlines():
         if found := re.search(r"Compiling entry function '(\S+)' for '(\S+)'", line):
@@ -107,26 +108,17 @@ def short_name(demangled):
     return re.sub(r"(\d)[uUlL]+(?=[,>])", r"\1", text[start:])
 
 
-def base_name(short):
-    return short.split("<")[0]
-
-
 def demangle(names):
-    """{mangled: short name}; equal short names of one file are a matter of their templates, so they keep their arguments."""
+    """Returns {mangled: short name}. Short names keep their template arguments, which distinguish instantiations."""
     names = sorted(set(names))
-    if not names:
-        return {}
     lines = subprocess.run(["c++filt"], input="\n".join(names), stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
     return {mangled: short_name(line) for mangled, line in zip(names, lines)}
 
 
 def block_limits(ptx):
-    """{mangled kernel: most threads a block may have} from .maxntid, where __launch_bounds__ was given."""
+    """Returns {mangled kernel: maximum threads per block} for kernels with __launch_bounds__ (.maxntid)."""
     limits = {}
     for found in re.finditer(r"\.entry\s+(\S+?)\(([^{]*)\{", ptx):
         if bound := re.search(r"\.(?:max|req)ntid\s+(\d+)(?:\s*,\s*(\d+))?(?:\s*,\s*(\d+))?", found[2]):
-            product = 1
-            for number in bound.groups():
-                product *= int(number or 1)
-            limits[found[1]] = product
+            limits[found[1]] = math.prod(int(number or 1) for number in bound.groups())
     return limits

@@ -1,8 +1,8 @@
-"""Runs CUDA tests and benchmarks on a GPU and writes what came out to results/gpu/: python -m jobs.gpu.gpu_run check|test|bench
+"""Runs CUDA tests and benchmarks on a GPU and saves the output in results/gpu/: python -m jobs.gpu.gpu_run check|test|bench
 
-check: one sentence and exit code 1 where there is no GPU, or no nvcc. test: every CUDA test through NVIDIA's runtime, then
-again under compute-sanitizer's memcheck, racecheck, initcheck and synccheck where that is installed. bench: every row of
-bench_kernels on the device, or those that further options choose. Files are named by date and GPU and say what they ran on.
+check  Exits with code 1 and a message if there is no GPU or no nvcc.
+test   Runs every CUDA test with NVIDIA's runtime, then under the four tools of compute-sanitizer if it is installed.
+bench  Runs bench_kernels on the device, passing on any further options.
 """
 
 import argparse
@@ -21,23 +21,23 @@ from jobs import launch, run_tests
 
 ROOT = Path(__file__).resolve().parents[2]
 SANITIZERS = ("memcheck", "racecheck", "initcheck", "synccheck")
-SANITIZER_SECONDS = 1200  # that one program may take under one tool; racecheck makes shared memory a hundred times slower
-ENVIRONMENT = {"CUDA_DEVICE_ORDER": "PCI_BUS_ID"}  # so that the first GPU of CUDA is the first of nvidia-smi, which the file names
+SANITIZER_SECONDS = 1200  # timeout per program and tool; racecheck makes shared memory a hundred times slower
+ENVIRONMENT = {"CUDA_DEVICE_ORDER": "PCI_BUS_ID"}  # makes CUDA use nvidia-smi's first GPU, after which the output is named
 
 
 def why_no_gpu(library="libcuda.so.1"):
-    """Empty where a GPU can be used, by asking the driver itself."""
+    """Queries the driver and returns why no GPU can be used, or an empty string if one can."""
     if not shutil.which("nvcc"):
-        return "there is no nvcc here, so there are no CUDA kernels to run"
+        return "no nvcc found, so there are no CUDA kernels to run"
     try:
         driver = ctypes.CDLL(library)
     except OSError:
-        return "there is no GPU here: no NVIDIA driver is installed"
+        return "no GPU found: no NVIDIA driver is installed"
     count = ctypes.c_int(0)
     if error := driver.cuInit(0):
-        return f"there is no GPU here: the driver does not start (CUDA error {error})"
+        return f"no GPU found: the driver failed to initialise (CUDA error {error})"
     if driver.cuDeviceGetCount(ctypes.byref(count)) or count.value == 0:
-        return "there is no GPU here: the driver finds no device"
+        return "no GPU found: the driver reports no device"
     return ""
 
 
@@ -49,7 +49,7 @@ def output_of(*command):
 
 
 def environment():
-    """What a reader of the file must know, as '# key: value' lines."""
+    """Returns the GPU's name and a description of the environment as '# key: value' lines."""
     gpus = output_of("nvidia-smi", "--query-gpu=name,driver_version,clocks.sm,clocks.max.sm,power.limit,temperature.gpu",
                      "--format=csv,noheader")
     gpus = gpus.splitlines() or ["unknown"]
@@ -65,8 +65,8 @@ def stem(kind, gpu):
     return f"{datetime.datetime.now(datetime.timezone.utc):%Y%m%d_%H%M%S}_{name}_{kind}"
 
 
-def run_and_keep(command, out):
-    """Runs, shows and keeps what a command prints; its exit code."""
+def run_and_log(command, out):
+    """Runs a command, copies its output to the terminal and to `out`, and returns its exit code."""
     out.write(f"$ {' '.join(map(str, command))}\n")
     process = subprocess.Popen([str(part) for part in command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=ROOT,
                                env={**ENVIRONMENT, **launch.environment()}, start_new_session=True)
@@ -82,8 +82,8 @@ def run_and_keep(command, out):
     return code
 
 
-def run_aside(command):
-    """Runs a command that shares the GPU with others: (exit code, what it printed, seconds)."""
+def run_captured(command):
+    """Runs a command that shares the GPU with others. Returns (exit code, output, seconds)."""
     begin = time.monotonic()
     with tempfile.TemporaryFile() as output:
         process = subprocess.Popen([str(part) for part in command], stdout=output, stderr=subprocess.STDOUT, cwd=ROOT,
@@ -99,22 +99,22 @@ def run_aside(command):
 
 
 def sanitize(sanitizer, programs, out):
-    """Every program under every tool, side by side; of those that find nothing, the last line is kept. The exit codes."""
+    """Runs every program under every tool in parallel and returns the exit codes. Clean runs log only their last line."""
     runs = [(tool, program) for program in programs for tool in SANITIZERS]
 
     def command(tool, program):
-        # Calls that fail are the suite's own affair: it checks each, and a test asks for more memory than there is. What the
-        # vendor's kernels do is the vendor's.
+        # API errors are ignored because the suite checks every call and one test deliberately runs out of memory. Vendor kernels are not
+        # checked.
         return [sanitizer, "--tool", tool, "--report-api-errors", "no", "--error-exitcode", "9", program, "--gtest_brief=1",
                 "--gtest_filter=-*Cudnn*:*Vendor*"]
 
     codes = []
     with ThreadPoolExecutor(max_workers=min(8, launch.cores())) as pool:
-        for run, (code, text, seconds) in zip(runs, pool.map(lambda run: run_aside(command(*run)), runs)):
-            last = (text.strip().splitlines() or ["it printed nothing"])[-1]
-            said = f"{'ok  ' if code == 0 else 'FAIL'}  {run[0]:<10} {run[1].name:<40} {seconds:6.1f} s  exit code {code}  {last}\n"
-            print(said, end="", flush=True)
-            out.write(said + (text + "\n" if code else ""))
+        for run, (code, text, seconds) in zip(runs, pool.map(lambda run: run_captured(command(*run)), runs)):
+            last = (text.strip().splitlines() or ["no output"])[-1]
+            line = f"{'ok  ' if code == 0 else 'FAIL'}  {run[0]:<10} {run[1].name:<40} {seconds:6.1f} s  exit code {code}  {last}\n"
+            print(line, end="", flush=True)
+            out.write(line + (text + "\n" if code else ""))
             out.flush()
             codes.append(code)
     return codes
@@ -125,7 +125,7 @@ def test(build, folder):
     path = folder / f"{stem('tests', gpu)}.txt"
     with path.open("w") as out:
         out.write(facts)
-        codes = [run_and_keep([sys.executable, "jobs/run_tests.py", "--build", build, "--cuda", "gpu"], out)]
+        codes = [run_and_log([sys.executable, "jobs/run_tests.py", "--build", build, "--cuda", "gpu"], out)]
         if sanitizer := shutil.which("compute-sanitizer"):
             codes += sanitize(sanitizer, [build / "gpu/tests" / name for name in run_tests.sources(ROOT)
                                           if (build / "gpu/tests" / name).is_file() and name.endswith("_cuda_test")], out)
@@ -142,19 +142,19 @@ def bench(build, folder, options):
     name = folder / stem("kernels", gpu)
     with Path(f"{name}.txt").open("w") as out:
         out.write(facts)
-        code = run_and_keep([build / "bin/bench_kernels", "--place", "device", "--needs-gpu", "--out", name, *options], out)
+        code = run_and_log([build / "bin/bench_kernels", "--place", "device", "--needs-gpu", "--out", name, *options], out)
     print(f"exit code {code}; {name}.txt, .jsonl, .h5")
     return code
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="CUDA tests and benchmarks on a GPU")
+    parser = argparse.ArgumentParser(description="Runs CUDA tests and benchmarks on a GPU.")
     parser.add_argument("what", choices=("check", "test", "bench"))
     parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--results", default=str(ROOT / "results/gpu"), help="where to write [results/gpu]")
+    parser.add_argument("--results", default=str(ROOT / "results/gpu"), help="output folder [results/gpu]")
     options, passed_on = parser.parse_known_args(arguments)
     if passed_on and options.what != "bench":
-        parser.error(f"only bench passes options on: {' '.join(passed_on)}")
+        parser.error(f"only bench accepts extra options: {' '.join(passed_on)}")
     if reason := why_no_gpu():
         print(f"gpu_run: {reason}", file=sys.stderr)
         return 1

@@ -1,4 +1,4 @@
-"""Running on a GPU: without one it says so in one sentence; with one (a stand-in here) it keeps what was printed."""
+"""Tests gpu_run.py: its error without a GPU, and its logs with a mocked one."""
 
 import shutil
 import subprocess
@@ -17,10 +17,10 @@ class GpuRunTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.folder = Path(folder.name)
 
-    def test_without_a_gpu_it_is_one_sentence(self):
+    def test_a_missing_gpu_gives_a_one_line_error(self):
         reason = gpu_run.why_no_gpu()
         if not reason:
-            self.skipTest("there is a GPU here")
+            self.skipTest("a GPU is present")
         for what in ("check", "test", "bench"):
             done = subprocess.run([sys.executable, "-m", gpu_run.__name__, what, "--results", str(self.folder / "none")], text=True,
                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -29,7 +29,7 @@ class GpuRunTest(unittest.TestCase):
 
     def test_a_missing_driver_is_named(self):
         if shutil.which("nvcc"):
-            self.assertEqual(gpu_run.why_no_gpu("libno_such_driver.so.1"), "there is no GPU here: no NVIDIA driver is installed")
+            self.assertEqual(gpu_run.why_no_gpu("libno_such_driver.so.1"), "no GPU found: no NVIDIA driver is installed")
         else:
             self.assertIn("no nvcc", gpu_run.why_no_gpu("libno_such_driver.so.1"))
 
@@ -46,7 +46,7 @@ class GpuRunTest(unittest.TestCase):
         files = sorted((self.folder / "results").glob("*.txt"))
         return code, files[-1].read_text()
 
-    def test_bench_keeps_what_was_printed(self):
+    def test_bench_logs_its_output(self):
         self.script("build/bin/bench_kernels", "echo row of $2, $6 $7; exit 3\n")
         code, text = self.run_main("bench", "--batches", "32")
         self.assertEqual(code, 3)
@@ -54,12 +54,12 @@ class GpuRunTest(unittest.TestCase):
         self.assertRegex(text, r"(?m)^# revision: [0-9a-f]{40}$|^# revision: ")
         self.assertIn("exit code 3", text)
 
-    def test_a_sanitizer_that_finds_something_fails(self):
+    def test_a_sanitizer_finding_fails_the_run(self):
         self.script("build/gpu/tests/kernels/a/a_cuda_test", "exit 0\n")
-        self.script("build/gpu/tests/kernels/gone/gone_cuda_test", "exit 0\n")  # its source is not there any more
+        self.script("build/gpu/tests/kernels/gone/gone_cuda_test", "exit 0\n")  # stale: its source was removed
         tool = self.script("compute-sanitizer", "echo sanitizer $2; [ $2 != racecheck ]\n")
         which = shutil.which
-        with mock.patch.object(gpu_run, "run_and_keep", side_effect=self.kept(gpu_run.run_and_keep)), \
+        with mock.patch.object(gpu_run, "run_and_log", return_value=0), \
              mock.patch.object(gpu_run.run_tests, "sources", return_value=["kernels/a/a_cuda_test", "kernels/a/a_test"]), \
              mock.patch.object(gpu_run.shutil, "which", side_effect=lambda name: str(tool) if name == "compute-sanitizer" else which(name)):
             code, text = self.run_main("test")
@@ -68,7 +68,3 @@ class GpuRunTest(unittest.TestCase):
         self.assertNotIn("gone_cuda_test", text)
         self.assertRegex(text, r"(?m)^ok    initcheck +a_cuda_test .*  sanitizer initcheck$")
         self.assertRegex(text, r"(?m)^FAIL  racecheck +a_cuda_test .*exit code 1 .*\nsanitizer racecheck$")
-
-    def kept(self, original):
-        """The suite's own test runner is not started: it would look for every test of the tree."""
-        return lambda command, out: 0 if "jobs/run_tests.py" in map(str, command) else original(command, out)

@@ -1,4 +1,4 @@
-"""nvcc's PTX as the functions of sass.py, so that one summary serves both: widths, loops, tensor-core instructions."""
+"""Parses PTX into sass.Function objects, so that sass.summarise() works on both PTX and machine code."""
 
 import re
 
@@ -10,13 +10,13 @@ _CODE = re.compile(r"^\s*(?:@(!?%\w+)\s+)?([a-z][\w.:]*)\s*([^;]*);")
 
 
 def width(opcode):
-    """Bytes of ld, st and their vector forms: ld.global.v4.f32 -> 16."""
+    """Returns the access size of ld or st in bytes: ld.global.v4.f32 -> 16."""
     found = re.search(r"(?:\.v(\d))?\.(?:b|u|s|f)(8|16|32|64)$", opcode)
     return int(found[1] or 1) * int(found[2]) // 8 if found else 4
 
 
 def instruction(opcode, predicate, operands):
-    """The machine-code name of what sass.summarise() counts; the PTX name of everything else."""
+    """Converts an instruction. Those that sass.summarise() counts get their SASS name, and the others keep their PTX name."""
     parts = opcode.split(".")
     if parts[0] in ("ld", "st") and "global" in parts:
         name = ("LDG" if parts[0] == "ld" else "STG") + _width_suffix(width(opcode))
@@ -40,7 +40,7 @@ def _width_suffix(width_in_bytes):
 
 
 def parse(text):
-    """{mangled kernel: sass.Function}"""
+    """Returns {mangled kernel: sass.Function}."""
     functions, current, is_body = {}, None, False
     for line in text.splitlines():
         if found := _ENTRY.match(line):

@@ -1,8 +1,7 @@
-"""What a kernel's machine code does: instructions by kind and width, and which of them stand in loops.
+"""Summarises a kernel's machine code: instructions by kind and width, and which of them are in loops.
 
-Reads the text of `nvdisasm -c`, one section ".text.<kernel>" a kernel. A loop is a natural loop of the control flow: a
-jump back to a block that dominates it, with everything between. So code that the compiler moved behind the end of a
-kernel and that jumps back is no loop, and neither is the padding that jumps to itself.
+Parses the output of `nvdisasm -c`, which has one ".text.<kernel>" section per kernel. Loops are natural loops: a back edge to a
+dominating block, with the blocks in between. This excludes out-of-line code that jumps back, and padding that jumps to itself.
 """
 
 import re
@@ -16,7 +15,7 @@ _TARGET = re.compile(r"`\(([^)]+)\)")
 
 GLOBAL_LOADS, GLOBAL_STORES = ("LDG", "LDGSTS"), ("STG",)
 TENSOR = ("HMMA", "IMMA", "DMMA", "BMMA", "HGMMA", "QGMMA", "IGMMA")
-_ENDS = ("EXIT", "RET", "BRX", "JMX", "KILL")  # nothing follows them unless they are predicated
+_ENDS = ("EXIT", "RET", "BRX", "JMX", "KILL")  # do not fall through unless predicated
 
 
 @dataclass
@@ -24,7 +23,7 @@ class Instruction:
     opcode: str  # with its modifiers: LDG.E.128
     predicate: str = ""
     targets: tuple = ()  # labels
-    barrier: str = ""  # of BSSY and BSYNC: the register that connects them
+    barrier: str = ""  # the register that pairs a BSSY with its BSYNC
 
     @property
     def name(self):
@@ -44,11 +43,11 @@ class Instruction:
 @dataclass
 class Function:
     instructions: list = field(default_factory=list)
-    labels: dict = field(default_factory=dict)  # label -> index of the instruction that it stands before
+    labels: dict = field(default_factory=dict)  # label -> index of the next instruction
 
 
 def parse(text):
-    """{mangled kernel: Function} of nvdisasm's text."""
+    """Parses nvdisasm's output into {mangled kernel: Function}."""
     functions, current = {}, None
     for line in text.splitlines():
         if found := _SECTION.match(line):
@@ -68,7 +67,7 @@ def parse(text):
 
 
 def successors(function):
-    """Indices that may run after each instruction, and the entries: 0 and what is called."""
+    """Returns the successors of each instruction, and the entry points (0 and all call targets)."""
     code, entries, opened = function.instructions, {0}, {}
     after = []
     for i, instruction in enumerate(code):
@@ -89,7 +88,7 @@ def successors(function):
 
 
 def blocks_of(after, entries):
-    """Basic blocks: (first instruction of each, edges between blocks, entry blocks)."""
+    """Returns the basic blocks as (first instructions, edges between blocks, entry blocks)."""
     leaders = set(entries)
     for i, targets in enumerate(after):
         if targets != {i + 1}:
@@ -104,7 +103,7 @@ def blocks_of(after, entries):
 
 
 def dominators(edges, entries):
-    """For each block the set of those that every path to it passes; None where there is no path."""
+    """Returns the dominators (None if unreachable) and the predecessors of each block."""
     before = [[] for _ in edges]
     for block, targets in enumerate(edges):
         for target in targets:
@@ -123,7 +122,7 @@ def dominators(edges, entries):
 
 
 def looped(function):
-    """Indices of the instructions that stand in a loop."""
+    """Returns the indices of the instructions that are in a loop."""
     if not function.instructions:
         return set()
     after, entries = successors(function)
@@ -146,7 +145,7 @@ def looped(function):
 
 
 def _is_padding(function, index):
-    """A jump to itself, without a condition: what fills a kernel's end."""
+    """Detects an unconditional jump to itself, which pads the end of a kernel."""
     instruction = function.instructions[index]
     return instruction.name == "BRA" and not instruction.predicate and any(function.labels.get(t) == index for t in instruction.targets)
 
@@ -154,11 +153,11 @@ def _is_padding(function, index):
 @dataclass
 class Summary:
     instructions: int = 0
-    loads: Counter = field(default_factory=Counter)  # width -> global loads, those to shared memory (LDGSTS) with them
+    loads: Counter = field(default_factory=Counter)  # width -> number of global loads, including copies to shared memory (LDGSTS)
     stores: Counter = field(default_factory=Counter)
     loop_loads: Counter = field(default_factory=Counter)  # the same, in loops only
     loop_stores: Counter = field(default_factory=Counter)
-    local: int = 0  # accesses of local memory
+    local: int = 0  # local memory accesses
     generic: int = 0  # accesses through generic addresses
     tensor: Counter = field(default_factory=Counter)  # opcode -> number
     loop_tensor: int = 0
@@ -189,6 +188,6 @@ def summarise(function):
 
 
 def wide_share(counter, width):
-    """Share of the bytes that instructions at least so wide move; 1 where nothing is moved."""
+    """Returns the fraction of bytes moved by accesses of at least `width` bytes, or 1 if there are no accesses."""
     total = sum(w * number for w, number in counter.items())
     return sum(w * number for w, number in counter.items() if w >= width) / total if total else 1.0

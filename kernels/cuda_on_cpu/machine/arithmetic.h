@@ -1,6 +1,6 @@
-// What PTX's instructions compute, where C++ has no operator that does the same (PTX ISA 9.0, chapter 9.7).
+// Semantics of the PTX instructions that have no equivalent C++ operator (PTX ISA 9.0, chapter 9.7).
 //
-// Every kernel's translation includes this file, so it includes next to nothing itself.
+// Every translated file includes this header, so it keeps its own includes to a minimum.
 #pragma once
 
 #include <cstdint>
@@ -49,7 +49,7 @@ using Natural = typename Integers<sizeof(T)>::natural;
 
 inline int32_t clamped(int64_t value) { return value < INT32_MIN ? INT32_MIN : value > INT32_MAX ? INT32_MAX : int32_t(value); }
 
-/// The lower half; of unsigned types, so that it wraps around. 16 bits would be promoted to int and overflow.
+/// Returns the low half of an unsigned product, with wraparound. Plain 16-bit operands would be promoted to int and overflow.
 template <class T>
 inline T product(T a, T b) {
   if constexpr (sizeof(T) < 4) return T(uint32_t(a) * uint32_t(b));
@@ -75,13 +75,13 @@ inline uint64_t wide_product(int32_t a, int32_t b) { return uint64_t(int64_t(a) 
 inline uint64_t low_24(uint32_t a) { return a & 0xffffffu; }
 inline int64_t low_24(int32_t a) { return int32_t(uint32_t(a) << 8) >> 8; }
 
-/// |a - b|, which an unsigned type always holds
+/// Returns |a - b|, which always fits the unsigned type.
 template <class T>
 inline Natural<T> distance(T a, T b) {
   return a < b ? Natural<T>(Natural<T>(b) - Natural<T>(a)) : Natural<T>(Natural<T>(a) - Natural<T>(b));
 }
 
-/// What GPUs give: all ones for a division by zero, and the smallest integer divided by -1 wraps around.
+/// Matches GPUs: division by zero gives all ones, and the smallest integer divided by -1 wraps around.
 template <class T>
 inline T quotient(T a, T b) {
   if (b == 0) return T(-1);
@@ -121,7 +121,7 @@ inline uint32_t dot_of_bytes(uint32_t a, uint32_t b) {
 
 // --- bits ------------------------------------------------------------------------------------------------------------
 
-/// Shifts by the width or more push everything out.
+/// A shift by the width or more shifts out all bits.
 template <class T>
 inline T shifted_left(T value, uint32_t by) {
   return by < kBits<T> ? T(value << by) : T(0);
@@ -142,7 +142,7 @@ inline uint32_t leading_zeros(T value) {
   return value == 0 ? kBits<T> : uint32_t(__builtin_clzll(value)) - (64 - kBits<T>);
 }
 
-/// Number of the highest bit that differs from the sign, all ones where there is none.
+/// Returns the position of the highest bit that differs from the sign, or all ones if there is none.
 template <class T>
 inline uint32_t highest_bit(T value) {
   const auto magnitude = Natural<T>(value < 0 ? ~value : value);
@@ -163,7 +163,7 @@ inline uint32_t reversed(uint32_t value) {
 }
 inline uint64_t reversed(uint64_t value) { return joined(reversed(uint32_t(value)), reversed(uint32_t(value >> 32))); }
 
-/// The |n|-th set bit from `base` on, upwards for n > 0, downwards for n < 0; n == 0: bit `base` itself. All ones: none.
+/// Finds the |n|-th set bit from `base`: upwards if n > 0, downwards if n < 0, `base` itself if n == 0. Returns all ones if none.
 inline uint32_t nth_set_bit(uint32_t mask, uint32_t base, int32_t n) {
   const int step = n < 0 ? -1 : 1;
   int wanted = n == 0 ? 1 : n < 0 ? -n : n;
@@ -174,7 +174,7 @@ inline uint32_t nth_set_bit(uint32_t mask, uint32_t base, int32_t n) {
   return ~0u;
 }
 
-/// Of position and length the lowest 8 bits count. Bits beyond the value are its sign.
+/// Uses only the low 8 bits of position and length. Bits beyond the value are filled with its sign.
 template <class T>
 inline T extracted_field(T value, uint32_t position, uint32_t length) {
   position &= 0xff;
@@ -183,7 +183,7 @@ inline T extracted_field(T value, uint32_t position, uint32_t length) {
   const uint32_t last = position + length - 1 < kBits<T> ? position + length - 1 : kBits<T> - 1;
   const bool sign = kSigned<T> && (Natural<T>(value) >> last & 1) != 0;
   if (position >= kBits<T>) return sign ? T(-1) : T(0);
-  const auto field = Natural<T>(Natural<T>(value) << (kBits<T> - 1 - last));  // drops what lies above the field
+  const auto field = Natural<T>(Natural<T>(value) << (kBits<T> - 1 - last));  // drops the bits above the field
   const uint32_t down = position + (kBits<T> - 1 - last);
   return sign ? T(T(field) >> down) : T(field >> down);
 }
@@ -197,7 +197,7 @@ inline T with_field(T field, T into, uint32_t position, uint32_t length) {
   return T((into & ~mask) | (T(field << position) & mask));
 }
 
-/// prmt: each nibble of `selector` names a byte of `bytes`; its highest bit asks for that byte's sign in all bits.
+/// prmt: each nibble of `selector` selects a byte of `bytes`. If the nibble's high bit is set, that byte's sign is replicated.
 inline uint32_t chosen_bytes(uint64_t bytes, uint32_t selector) {
   uint32_t result = 0;
   for (int i = 0; i < 4; ++i) {

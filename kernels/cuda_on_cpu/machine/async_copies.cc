@@ -1,5 +1,5 @@
-// cp.async: copies from global to shared memory that a thread waits for later. They happen at that wait, so that whoever
-// does not wait finds poison; and until then nobody may touch their destination. Without checks they happen at once.
+// cp.async: asynchronous copies from global to shared memory. A copy executes when it is waited for, so an early read sees poison, and any
+// earlier access to its destination is an error. Without checks, copies execute immediately.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,15 +11,14 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Reads of `bytes` from an aligned address, which may end within a word.
+/// Checks a read of `bytes` that starts at an aligned address and may end within a word.
 void inspect_source(Inspected what, uint32_t bytes) {
   what.bytes = bytes / 4 * 4;
   if (what.bytes > 0) inspect_global(what);
   for (uint32_t i = what.bytes; i < bytes; ++i) inspect_global({what.block, what.me, what.address + i, 1, what.access, what.place});
 }
 
-/// The two accesses of a copy. They are looked at when it is issued and when it is carried out: it may happen at any time
-/// between.
+/// Checks the read and the write of a copy. Called at both issue and completion, since a GPU may copy at any time in between.
 void inspect_copy(Block& block, MachineThread& me, const AsyncCopy& copy) {
   inspect_shared({block, me, copy.shared_address, copy.bytes, Access::write, copy.place});
   inspect_source({block, me, copy.global_address, copy.bytes, Access::read, copy.place}, copy.source_bytes);
@@ -40,7 +39,7 @@ void carry_out(MachineThread& me, const AsyncCopy& copy) {
   }
   std::byte* const to = me.shared + copy.shared_address;
   const std::byte* const from = locate(me, Space::global, copy.global_address);
-  if (copy.source_bytes == 16) {  // nearly always, and one instruction instead of two calls
+  if (copy.source_bytes == 16) {  // the common case: one instruction instead of two calls
     std::memcpy(to, from, 16);
     return;
   }
@@ -48,7 +47,7 @@ void carry_out(MachineThread& me, const AsyncCopy& copy) {
   std::memcpy(to, from, copy.source_bytes);
 }
 
-/// Carries out the copies of the oldest groups until `pending` groups are left.
+/// Executes the oldest groups of copies until `pending` groups remain.
 void complete(MachineThread& me, std::size_t pending) {
   AsyncCopies& all = me.async;
   if (all.group_ends.size() <= pending) return;
@@ -61,9 +60,9 @@ void complete(MachineThread& me, std::size_t pending) {
 
 void check_alignment(Block& block, MachineThread& me, const AsyncCopy& copy) {
   if (copy.shared_address % copy.bytes == 0 && copy.global_address % copy.bytes == 0) return;
-  block.find(me, cudaErrorMisalignedAddress, copy.place,
-             fmt::format("cp.async of {} bytes from 0x{:x} to shared memory at offset {}: both must be multiples of {}", copy.bytes,
-                         copy.global_address, copy.shared_address, copy.bytes));
+  block.fail_launch(me, cudaErrorMisalignedAddress, copy.place,
+                    fmt::format("cp.async of {} bytes from 0x{:x} to shared memory at offset {}: both must be multiples of {}", copy.bytes,
+                                copy.global_address, copy.shared_address, copy.bytes));
 }
 
 }  // namespace
@@ -72,9 +71,9 @@ void check_awaited(const Inspected& what) {
   const std::vector<uint16_t>& owners = what.block.checks.awaited.thread_plus_1;
   for (uint64_t word = what.address / 4; word <= (what.address + what.bytes - 1) / 4; ++word)
     if (owners[word] != AwaitedWords::kNobody)
-      object(what, cudaErrorLaunchFailure,
-             fmt::format("{}, where a cp.async of {} was not waited for yet", describe_shared(what),
-                         thread_name(what.block, owners[word] - 1u)));
+      fail_access(
+          what, cudaErrorLaunchFailure,
+          fmt::format("{}, where a cp.async of {} is still pending", describe_shared(what), thread_name(what.block, owners[word] - 1u)));
 }
 
 void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address, uint32_t bytes, uint32_t source_bytes,

@@ -1,4 +1,4 @@
-// bar.sync, bar.arrive, bar.red and their barrier.* names: the 16 barriers of a block.
+// The 16 barriers of a block: bar.sync, bar.arrive, bar.red and their barrier.* forms.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,8 +10,8 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// What was before the barrier is ordered before what comes after it, for those who waited. `last` is one of them if it
-/// completes the barrier by waiting.
+/// Orders accesses before the barrier ahead of the waiting threads' later ones. `last` is the thread that completes the barrier, if it is
+/// one of those that wait.
 void order_members(Block& block, Barrier& barrier, const MachineThread* last) {
   if (!barrier.has_arrivals && barrier.arrived == block.live) return block.checks.order.whole_block();
   std::vector<uint16_t>& members = block.woken;
@@ -21,7 +21,7 @@ void order_members(Block& block, Barrier& barrier, const MachineThread* last) {
   barrier.passed_on.clear();
 }
 
-/// Everyone who waits may go on, and so may the caller.
+/// Wakes all waiting threads. The caller continues too.
 void release(Block& block, Barrier& barrier, const MachineThread* last) {
   barrier.is_open = false;
   if (block.has_checks) order_members(block, barrier, last);
@@ -47,23 +47,25 @@ bool is_aligned(const SourceLine* place) {
 void check_warp(Block& block, Barrier& barrier, const MachineThread& me, uint32_t id, const SourceLine* place) {
   auto& warp = barrier.of_warp[me.warp];
   if ((warp.lanes >> me.lane & 1) != 0)
-    block.find(me, cudaErrorLaunchFailure, place, fmt::format("the thread arrives at barrier {} a second time before the others have", id));
+    block.fail_launch(me, cudaErrorLaunchFailure, place,
+                      fmt::format("the thread arrives at barrier {} a second time before the others have", id));
   if (warp.lanes == 0) warp.place = place;
   warp.lanes |= 1u << me.lane;
   if (warp.place == place || !is_aligned(place)) return;
-  block.find(
+  block.fail_launch(
       me, cudaErrorLaunchFailure, place,
       fmt::format("divergent barrier: threads of one warp are at barrier {} in different places, another one at {}", id, at(warp.place)));
 }
 
 Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, const SourceLine* place, bool holds) {
   if (id >= kBarriers)
-    block.find(me, cudaErrorIllegalInstruction, place, fmt::format("barrier {} does not exist: a block has 0 to 15", id));
+    block.fail_launch(me, cudaErrorIllegalInstruction, place, fmt::format("barrier {} does not exist: a block has 0 to 15", id));
   if (count % kLanes != 0)
-    block.find(me, cudaErrorIllegalInstruction, place, fmt::format("a barrier for {} threads: the count must be a multiple of 32", count));
+    block.fail_launch(me, cudaErrorIllegalInstruction, place,
+                      fmt::format("a barrier for {} threads: the count must be a multiple of 32", count));
   if (count > block.warps.size() * kLanes)
-    block.find(me, cudaErrorLaunchFailure, place,
-               fmt::format("a barrier for {} threads in a block of {}: it can never complete", count, block.threads.size()));
+    block.fail_launch(me, cudaErrorLaunchFailure, place,
+                      fmt::format("a barrier for {} threads in a block of {}: it can never complete", count, block.threads.size()));
   Barrier& barrier = block.barriers[id];
   if (!barrier.is_open) {
     barrier.is_open = true;
@@ -72,8 +74,8 @@ Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, co
     barrier.has_arrivals = false;
     for (auto& warp : barrier.of_warp) warp.lanes = 0;
   } else if (barrier.count != count) {
-    block.find(me, cudaErrorLaunchFailure, place,
-               fmt::format("barrier {} is waited for with a count of {}, and others did with {}", id, count, barrier.count));
+    block.fail_launch(me, cudaErrorLaunchFailure, place,
+                      fmt::format("barrier {} is used with a count of {}, but other threads used {}", id, count, barrier.count));
   }
   check_warp(block, barrier, me, id, place);
   ++barrier.arrived;
@@ -81,7 +83,7 @@ Barrier& arrive(Block& block, MachineThread& me, uint32_t id, uint32_t count, co
   return barrier;
 }
 
-/// Arrives and waits; then the thread's barrier_arrived and barrier_holds are the barrier's.
+/// Arrives and waits. On return, the thread's barrier_arrived and barrier_holds contain the barrier's counts.
 void pass(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place, bool holds) {
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
@@ -110,7 +112,7 @@ void Block::release_full_barriers() {
 void barrier(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) { pass(thread, id, count, place, false); }
 
 void barrier_arrive(Thread& thread, uint32_t id, uint32_t count, const SourceLine* place) {
-  // A warp arrives as a whole; a lane that does not wait must not come round to the next arrival before the others are here.
+  // A warp arrives as a unit. A lane that does not wait must not reach its next arrival before the others reach this one.
   if (is_aligned(place)) warp_barrier(thread, ~0u, place);
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);

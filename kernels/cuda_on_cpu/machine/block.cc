@@ -24,7 +24,7 @@ std::array<uint32_t, 3> position(const uint32_t (&size)[3], uint64_t number) {
           static_cast<uint32_t>(number / (uint64_t{size[0]} * size[1]))};
 }
 
-// Every fibre's first and only function: threads, one after the other, for as long as nobody is ready who was woken.
+// Entry point of every fibre. Runs new CUDA threads one after another until a woken thread is ready.
 void run_threads() {
   for (;;) {
     Block& block = *running;
@@ -47,7 +47,7 @@ void run_threads() {
 
 Block::Block() {
   void* const memory = mmap(nullptr, kSharedWindow, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-  REQUIRE(memory != MAP_FAILED, "there are no addresses for shared memory");
+  REQUIRE(memory != MAP_FAILED, "cannot reserve address space for shared memory");
   shared = static_cast<std::byte*>(memory);
   mprotect(shared, (kMaxSharedBytes + 4095) & ~4095u, PROT_READ | PROT_WRITE);
 }
@@ -123,7 +123,7 @@ bool Block::run(uint64_t of_number) {
   }
   std::memset(shared, 0xFF, launch->shared_bytes);
   if (has_checks) checks.start_block(static_cast<uint32_t>(threads.size()), launch->shared_bytes);
-  is_late = false;
+  timed_out = false;
   runs.fetch_add(1, std::memory_order_relaxed);
   live = static_cast<uint32_t>(threads.size());
   at_active_mask = 0;
@@ -140,7 +140,7 @@ bool Block::run(uint64_t of_number) {
   is_in_fibre = false;
   running = nullptr;
   if (is_whole_) return true;
-  idle_.clear();  // whatever the other fibres were about is given up
+  idle_.clear();  // abandons the work of the other fibres
   for (const auto& fibre : fibres_) {
     fibre->restart(run_threads);
     idle_.push_back(fibre.get());
@@ -177,10 +177,10 @@ MachineThread* Block::pick() {
 }
 
 void Block::wait(MachineThread& me) {
-  if (is_late.load(std::memory_order_relaxed)) stop_late(me, me.place);
+  if (timed_out.load(std::memory_order_relaxed)) stop_on_timeout(me, me.place);
   MachineThread* const next = pick();
   if (next == nullptr) deadlock();
-  if (next == &me) return;  // nobody else was left to arrive at activemask
+  if (next == &me) return;  // no other thread could still reach activemask
   if (next->state == MachineThread::State::unstarted) {
     next->fibre = &idle_fibre();
     next->state = MachineThread::State::ready;
@@ -203,24 +203,24 @@ void Block::abandon() {
   __builtin_unreachable();
 }
 
-void Block::stop_late(const MachineThread& me, const SourceLine* place) {
-  find(me, cudaErrorLaunchTimeout, place,
-       fmt::format("the block has run for {} seconds of processor time and has not ended: it may wait for what never comes",
-                   settings().watchdog_s));
+void Block::stop_on_timeout(const MachineThread& me, const SourceLine* place) {
+  fail_launch(
+      me, cudaErrorLaunchTimeout, place,
+      fmt::format("the block has run for {} seconds of CPU time without finishing: it may be in an infinite loop", settings().watchdog_s));
 }
 
-void Block::find(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what) {
-  // Blocks on other cores may find something, too: one report a launch.
+void Block::fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what) {
+  // Report only once per launch, since blocks on other cores may have findings too.
   if (!launch->has_finding.exchange(true)) record({error, demangled(launch->kernel->name), report(*launch, index, thread, place, what)});
   abandon();
 }
 
-// The report where no thread of the block can go on.
+// Reports that no thread of the block can make progress.
 void Block::deadlock() {
   struct Group {
     uint32_t threads = 0, first = 0;
   };
-  std::map<std::string, Group> groups;  // by what they wait for
+  std::map<std::string, Group> groups;  // keyed by wait reason
   const MachineThread* named = nullptr;
   for (const MachineThread& thread : threads) {
     if (thread.state != MachineThread::State::at_barrier && thread.state != MachineThread::State::at_collective) continue;
@@ -231,11 +231,11 @@ void Block::deadlock() {
     if (group.threads++ == 0) group.first = thread.number;
     if (named == nullptr) named = &thread;
   }
-  std::string text = fmt::format("deadlock: each of the {} threads that have not returned waits", live);
+  std::string text = fmt::format("deadlock: each of the {} remaining threads is waiting", live);
   for (const auto& [what, group] : groups)
     text += fmt::format("\n    {} ({}{}) {}", group.threads == 1 ? "1 thread" : fmt::format("{} threads", group.threads),
                         group.threads == 1 ? "" : "first ", thread_name(*this, group.first), what);
-  find(*named, cudaErrorLaunchTimeout, named->place, text);
+  fail_launch(*named, cudaErrorLaunchTimeout, named->place, text);
 }
 
 }  // namespace skewbench::cuda_on_cpu

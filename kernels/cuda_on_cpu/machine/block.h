@@ -1,7 +1,7 @@
-// A block of CUDA threads in execution on one OS thread: its fibres, who may run, and who waits for what.
+// A running block of CUDA threads on one OS thread: its fibres and their scheduling state.
 //
-// Threads run until they wait; then the one that was woken last goes on, or the next one starts that has not run yet. So a
-// warp that exchanges values stays in the cache until it meets a barrier of the block. Order of start and wake: settings.h.
+// A thread runs until it waits. The most recently woken thread then resumes, or a new one starts. This keeps a warp that exchanges values
+// in the cache until it reaches a block barrier. settings.h controls the start and wake order.
 #pragma once
 
 #include <array>
@@ -21,20 +21,20 @@ namespace skewbench::cuda_on_cpu {
 
 inline constexpr uint32_t kMaxThreads = 1024;
 inline constexpr uint32_t kMaxSharedBytes = 227 << 10;
-/// Shared memory lies at the begin of so many addresses without access: whatever 32-bit offset a kernel adds stays there.
+/// Size of the inaccessible address range that starts with shared memory. Any 32-bit offset stays within it.
 inline constexpr uint64_t kSharedWindow = uint64_t{4} << 30;
 inline constexpr uint32_t kBarriers = 16;
 inline constexpr uint32_t kLanes = 32;
 
-/// One launch: everything its blocks have in common.
+/// State common to all blocks of a launch.
 struct Launch {
   const Kernel* kernel = nullptr;
   uint32_t grid[3] = {}, block[3] = {};
   uint32_t shared_bytes = 0;  ///< static and dynamic
   uint32_t dynamic_shared_bytes = 0;
   const std::byte* parameters = nullptr;
-  uint32_t number = 0;     ///< counts the launches of this process
-  bool is_shared = false;  ///< by several OS threads
+  uint32_t number = 0;     ///< sequence number within this process
+  bool is_shared = false;  ///< runs on several OS threads
   std::atomic<bool> has_finding = false, is_abandoned = false;
   BetweenBlocks between_blocks;  ///< only with checks
 
@@ -44,16 +44,16 @@ struct Launch {
 
 struct ThreadFibre;
 
-/// cp.async that was not waited for yet.
+/// A pending cp.async.
 struct AsyncCopy {
   uint32_t shared_address, bytes;
   uint64_t global_address;
-  uint32_t source_bytes;  ///< the rest is zeros
+  uint32_t source_bytes;  ///< the remainder is zero-filled
   const SourceLine* place;
 };
 struct AsyncCopies {
   std::vector<AsyncCopy> copies;        ///< oldest first
-  std::vector<std::size_t> group_ends;  ///< of the committed groups, indices into `copies`
+  std::vector<std::size_t> group_ends;  ///< end of each committed group in `copies`
 };
 
 struct LocalArray {
@@ -61,19 +61,19 @@ struct LocalArray {
   uint32_t bytes;
 };
 
-/// Index of a block in a grid, or of a thread in a block, by its number.
+/// Converts the linear index of a block or thread to x, y, z.
 std::array<uint32_t, 3> position(const uint32_t (&size)[3], uint64_t number);
 
-/// A thread, and what the machine knows of it besides.
+/// A thread with its scheduler state.
 struct MachineThread : Thread {
   enum class State : uint8_t { unstarted, ready, at_barrier, at_collective, at_active_mask, exited };
   uint32_t number;
   State state;
-  uint8_t barrier;                          ///< where it waits, if it does
-  uint32_t mask;                            ///< of the collective that it waits in, or what activemask has told it
-  const SourceLine* place;                  ///< of the operation that it waits in
+  uint8_t barrier;                          ///< barrier it is waiting at, if any
+  uint32_t mask;                            ///< mask of the pending collective, or the result of activemask
+  const SourceLine* place;                  ///< location of the pending operation
   const uint64_t* exchanged;                ///< the values of the collective that released it
-  uint32_t barrier_arrived, barrier_holds;  ///< at the barrier that released it: members, and those with a true predicate
+  uint32_t barrier_arrived, barrier_holds;  ///< from its last barrier: number of members, and of true predicates
   ThreadFibre* fibre;
   AsyncCopies async;
   std::vector<LocalArray> locals;
@@ -89,34 +89,34 @@ Block* running_block();
 
 /// Threads that wait at one of the 16 barriers.
 struct Barrier {
-  uint32_t count = 0;         ///< that completes it; 0: all that have not returned
-  uint32_t arrived = 0;       ///< of them
-  bool has_arrivals = false;  ///< somebody arrived without waiting
+  uint32_t count = 0;         ///< arrivals required; 0 means all threads that have not returned
+  uint32_t arrived = 0;       ///< arrivals so far
+  bool has_arrivals = false;  ///< a thread arrived without waiting
   bool is_open = false;
   std::vector<uint16_t> waiting;
-  uint32_t holds = 0;  ///< reduction: arrived with a true predicate
+  uint32_t holds = 0;  ///< number of true predicates, for bar.red
   struct {
-    uint32_t lanes;           ///< that have arrived
-    const SourceLine* place;  ///< of the first one
+    uint32_t lanes;           ///< lanes that have arrived
+    const SourceLine* place;  ///< location of the first arrival
   } of_warp[kMaxThreads / kLanes];
-  std::vector<uint32_t> passed_on;  ///< for HappensBefore: what threads that did not wait have left
+  std::vector<uint32_t> passed_on;  ///< HappensBefore clocks of the threads that did not wait
 };
 
-/// One mask's collectives of a warp. Two sets of values alternate: a lane reads those of one collective until it arrives at
-/// the next one, which cannot complete before all lanes have arrived there.
+/// State of a warp's collectives with one mask. Values are double-buffered. A lane reads one collective's values until it arrives at the
+/// next, which cannot complete before all lanes have arrived.
 struct Collective {
   uint32_t mask = 0;
   uint32_t arrived = 0;
   uint32_t turn = 0;
   const SourceLine* place = nullptr;
-  uint32_t members[2];  ///< who arrived; the others of the mask had returned
+  uint32_t members[2];  ///< lanes that arrived; the rest of the mask had returned
   uint64_t values[2][kLanes];
 };
 
 struct Warp {
-  uint32_t lanes = 0;  ///< that exist
+  uint32_t lanes = 0;  ///< lanes that exist
   uint32_t exited = 0;
-  std::vector<std::unique_ptr<Collective>> collectives;  ///< by mask, found by search: there are few
+  std::vector<std::unique_ptr<Collective>> collectives;  ///< one per mask; few enough for linear search
 };
 
 struct Block {
@@ -127,42 +127,42 @@ struct Block {
 
   /// Sets the threads up for a launch's blocks.
   void prepare(Launch& launch);
-  /// Runs the block with this linear index. False: a finding ended it, and the launch is abandoned.
+  /// Runs the block with this linear index. Returns false if a finding aborted the launch.
   bool run(uint64_t index);
 
   // --- for the operations (barriers.cc, warp.cc ...)
 
   MachineThread& self(Thread& thread) { return static_cast<MachineThread&>(thread); }
-  /// `me` waits; returns when somebody woke it. Its state says what for.
+  /// Suspends `me` until it is woken. Its state gives the reason for waiting.
   void wait(MachineThread& me);
-  /// Makes these threads ready, given in the order of their numbers; reorders the list.
+  /// Makes these threads ready. `group` must be in ascending order and may be reordered.
   void wake(std::vector<uint16_t>& group);
-  /// Reports and does not return: every thread of the block is given up.
-  [[noreturn]] void find(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what);
+  /// Reports a finding and aborts all threads of the block.
+  [[noreturn]] void fail_launch(const MachineThread& thread, cudaError_t error, const SourceLine* place, const std::string& what);
   [[noreturn]] void abandon();
 
   void thread_returned(MachineThread& me);
-  /// The block has run for too long: says so, with the thread that was found running. Does not return.
-  [[noreturn]] void stop_late(const MachineThread& me, const SourceLine* place);
+  /// Reports that the block timed out while `me` was running, and aborts it.
+  [[noreturn]] void stop_on_timeout(const MachineThread& me, const SourceLine* place);
 
   Launch* launch = nullptr;
   std::vector<MachineThread> threads;
   std::vector<Warp> warps;
   Barrier barriers[kBarriers];
   uint32_t live = 0;            ///< threads that have not returned
-  uint32_t at_active_mask = 0;  ///< threads
+  uint32_t at_active_mask = 0;  ///< threads waiting at activemask
   MachineThread* current = nullptr;
-  std::byte* shared;    ///< kMaxSharedBytes, then addresses that nobody can touch
-  uint64_t number = 0;  ///< in the grid, x running first
+  std::byte* shared;    ///< kMaxSharedBytes, followed by inaccessible addresses
+  uint64_t number = 0;  ///< linear index in the grid, x varying fastest
   std::array<uint32_t, 3> index{};
   bool has_checks = false;
-  Counts counts;  ///< of the launch's blocks that ran here
+  Counts counts;  ///< summed over the launch's blocks on this OS thread
   BlockChecks checks{kMaxSharedBytes};
-  std::atomic<bool> is_late = false;  ///< set by the watchdog
-  std::atomic<uint64_t> runs = 0;     ///< of blocks, for the watchdog
-  bool is_in_fibre = false;           ///< a thread is being executed, not the scheduler
-  std::vector<uint16_t> woken;        ///< scratch, for wake()
-  std::vector<uint32_t> passed_on;    ///< scratch, for HappensBefore
+  std::atomic<bool> timed_out = false;  ///< set by the watchdog
+  std::atomic<uint64_t> runs = 0;       ///< number of blocks run, for the watchdog
+  bool is_in_fibre = false;             ///< a thread is being executed, not the scheduler
+  std::vector<uint16_t> woken;          ///< scratch, for wake()
+  std::vector<uint32_t> passed_on;      ///< scratch, for HappensBefore
 
  private:
   friend void run_threads();
@@ -176,8 +176,8 @@ struct Block {
 
   std::vector<std::unique_ptr<ThreadFibre>> fibres_;
   std::vector<ThreadFibre*> idle_;
-  std::vector<uint16_t> ready_;  ///< the last one goes on first
-  std::vector<uint16_t> order_;  ///< in which threads start
+  std::vector<uint16_t> ready_;  ///< resumed last in, first out
+  std::vector<uint16_t> order_;  ///< start order of the threads
   uint32_t started_ = 0;
   Context scheduler_;
   bool is_whole_ = true;  ///< no finding so far
@@ -186,12 +186,12 @@ struct Block {
   uint32_t random_below(uint32_t n);
 };
 
-/// exchange(), whose last one to arrive calls complete() before anyone goes on.
+/// Like exchange(), but the last lane to arrive calls complete() before any lane resumes.
 Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine* place,
                 void (*complete)(Block& block, Warp& warp, const uint64_t* values) = nullptr);
 
-/// Runs every block, in the order that the settings say, on as many OS threads as they say. Returns when all are done or a
-/// finding has ended the launch. One launch at a time.
+/// Runs every block with the configured order and number of OS threads. Returns when all are done or a finding aborts the launch. Only one
+/// launch runs at a time.
 void run_grid(Launch& launch);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -9,10 +9,10 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Memory of zeros that costs nothing until it is touched.
+/// Reserves zeroed memory that is committed on first access.
 void* reserve(std::size_t bytes) {
   void* const memory = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-  REQUIRE(memory != MAP_FAILED, "there are no {} bytes of addresses for the race check; SKEWBENCH_CUDA_CHECKS=0 does without", bytes);
+  REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for the race check; SKEWBENCH_CUDA_CHECKS=0 disables it", bytes);
   return memory;
 }
 
@@ -27,7 +27,7 @@ Cells& reserved_global_cells() {
 
 bool are_global_cells_reserved = false;
 
-/// Gives whole pages back within [begin, end).
+/// Releases the whole pages within [begin, end).
 void drop(void* begin, void* end) {
   constexpr uint64_t kPage = 4096;
   const uint64_t first = (reinterpret_cast<uint64_t>(begin) + kPage - 1) / kPage * kPage,

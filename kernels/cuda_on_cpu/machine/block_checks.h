@@ -1,4 +1,4 @@
-// What the checks know of a block in execution besides its memory.
+// Per-block state of the checks.
 #pragma once
 
 #include <algorithm>
@@ -31,11 +31,11 @@ class WrittenBytes {
 /// Words of shared memory that a cp.async will write.
 struct AwaitedWords {
   static constexpr uint16_t kNobody = 0;
-  std::vector<uint16_t> thread_plus_1;  ///< by word: whose copy it is
+  std::vector<uint16_t> thread_plus_1;  ///< per word, the thread that issued the copy
   uint32_t count = 0;
 };
 
-/// Where an instruction has found its allocation the last time: it will find it there again.
+/// Caches the allocation that each instruction accessed last.
 class KnownAllocations {
  public:
   void forget() { std::fill_n(begin_, kPlaces, ~uint64_t{0}); }
@@ -68,7 +68,7 @@ struct BlockChecks {
   WrittenBytes written;
   AwaitedWords awaited;
   Cells shared_cells;
-  uint32_t run = 0;  ///< counts blocks: the epoch of shared_cells
+  uint32_t run = 0;  ///< number of blocks run; the epoch of shared_cells
   KnownAllocations allocations;
 
  private:
@@ -77,10 +77,10 @@ struct BlockChecks {
 
 /// The cells of device memory, by offset from device_base.
 Cells global_cells();
-/// Gives the memory of the cells of a freed allocation back.
+/// Releases the cells of a freed allocation.
 void drop_global_cells(const Allocation& allocation);
 
-/// For global cells where blocks run on several OS threads: a lock for the 256 bytes around an address.
+/// Locks the global cells of the 256 bytes around an address. Needed when blocks run on several OS threads.
 class CellLock {
  public:
   CellLock(uint64_t address, bool is_needed);

@@ -1,4 +1,4 @@
-// What PTX's conversions compute (cvt).
+// Semantics of PTX conversions (cvt).
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/real.h"
@@ -26,18 +26,18 @@ inline double integral_rzi(double x) { return __builtin_trunc(x); }
 inline double integral_rmi(double x) { return __builtin_floor(x); }
 inline double integral_rpi(double x) { return __builtin_ceil(x); }
 
-/// Of an integral number. Beyond the type's range its end; a NaN gives 0, and the highest bit alone where the source is f64
-/// or the result has 64 bits.
+/// Converts an integral floating-point value, saturating at the type's limits. NaN gives 0, or only the highest bit set if the source is
+/// f64 or the result has 64 bits.
 template <class To, class From>
 inline To to_integer(From x) {
-  constexpr From kBeyond = From(Natural<To>(1) << (kBits<To> - 1)) * (kSigned<To> ? 1 : 2);  // one more than the highest
+  constexpr From kBeyond = From(Natural<To>(1) << (kBits<To> - 1)) * (kSigned<To> ? 1 : 2);  // the maximum plus one
   if (x >= kBeyond) return kHighest<To>;
   if (kSigned<To> ? x < -kBeyond : x < 0) return kLowest<To>;
   if (is_nan(x)) return sizeof(From) == 8 || sizeof(To) == 8 ? To(Natural<To>(1) << (kBits<To> - 1)) : To(0);
   return To(x);
 }
 
-/// Exact up to 53 bits, and else rounded to odd (see sum_to_odd).
+/// Converts exactly up to 53 bits and otherwise rounds to odd (see sum_to_odd).
 inline double odd_double(uint64_t value) {
   return value >> 53 == 0 ? double(value) : double((value >> 11) | ((value & 0x7ff) != 0)) * 0x1p11;
 }

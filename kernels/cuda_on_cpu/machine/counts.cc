@@ -20,17 +20,17 @@ namespace {
 
 constexpr uint32_t kLaunchBits = (1u << 28) - 1;
 
-/// Which bytes of device memory a launch has touched: a word for each four bytes, with the launch's number in 28 bits and a bit
-/// for each byte. So nothing has to be cleared between launches.
+/// Tracks the device bytes that a launch accessed. Each four bytes have a word with a 28-bit launch number and one bit per byte, so nothing
+/// needs clearing between launches.
 class TouchedBytes {
  public:
   TouchedBytes() {
     void* const memory = mmap(nullptr, device_reach(), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    REQUIRE(memory != MAP_FAILED, "there are no {} bytes of addresses for counting", device_reach());
+    REQUIRE(memory != MAP_FAILED, "cannot reserve {} bytes of address space for counting", device_reach());
     words_ = static_cast<std::atomic<uint32_t>*>(memory);
   }
 
-  /// Returns how many of them are touched for the first time.
+  /// Returns the number of bytes accessed for the first time.
   uint32_t touch(uint64_t offset, uint32_t bytes, uint32_t launch) {
     uint32_t found = 0;
     for (uint64_t word = offset / 4; word <= (offset + bytes - 1) / 4; ++word) {

@@ -1,28 +1,28 @@
-// What launches do, counted: instructions, and the bytes that threads ask for. Benchmarks, the resource report and the mutants listen here.
+// Counts the instructions and requested bytes of kernel launches, for the benchmarks and the resource report.
 #pragma once
 
 #include <cstdint>
 
 namespace skewbench::cuda_on_cpu {
 
-/// Of one launch or several, over all threads.
+/// Totals over all threads of one or more launches.
 struct Counts {
   uint64_t launches = 0;
   uint64_t instructions = 0;  ///< PTX
-  /// As requested, whatever a cache would serve; an atomic operation reads and writes.
+  /// Requested bytes, ignoring caches. An atomic operation counts as a read and a write.
   uint64_t global_bytes_read = 0, global_bytes_written = 0;
   uint64_t shared_bytes_read = 0, shared_bytes_written = 0;
   uint64_t local_bytes_read = 0, local_bytes_written = 0;
-  /// Each byte of global memory once a launch.
+  /// Each byte of global memory counts once per launch.
   uint64_t distinct_bytes_read = 0, distinct_bytes_written = 0;
 
   void add(const Counts& other);
 };
 
-/// Whether the next launches count, which costs time. Settings have no say in it.
+/// Enables counting for subsequent launches, which slows them down. Independent of the settings.
 extern bool counts_launches;
 
-/// One launch, after its last block.
+/// Describes a completed launch.
 struct LaunchReport {
   const char* kernel;          ///< mangled
   uint32_t grid[3], block[3];  ///< x y z
@@ -30,17 +30,17 @@ struct LaunchReport {
   Counts counts;  ///< zeros unless counts_launches
 };
 
-/// Called by the launching thread after each launch that ended without a finding; null: nobody listens.
+/// If set, called by the launching thread after each launch that ends without a finding.
 extern void (*on_launch)(const LaunchReport& report);
 
-// --- for the machine
+// --- internal
 enum class Space : uint32_t;
 enum class Access : uint32_t;
 
-/// Counts one access. Blocks on several OS threads may do so at once, each into counts of its own.
+/// Counts one access. Thread-safe as long as each OS thread uses its own `counts`.
 void count_access(Counts& counts, uint32_t launch, Space space, uint64_t address, uint32_t bytes, Access access);
 
-/// After a launch's last block: for the listener, and for the file of SKEWBENCH_CUDA_COUNTS.
+/// Passes a completed launch to on_launch and records it for the SKEWBENCH_CUDA_COUNTS file.
 void report_launch(const LaunchReport& report);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -12,7 +12,7 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// The text at the address that a parameter holds.
+/// Returns the string that a pointer parameter refers to.
 const char* text_at(const Thread& thread, const std::byte* parameter) {
   return reinterpret_cast<const char*>(locate(thread, Space::generic, read_parameter<uint64_t>(parameter)));
 }
@@ -42,7 +42,7 @@ void append(std::string& text, const std::string& conversion, T value) {
   text += buffer;
 }
 
-/// One conversion, "%5.2f", with its argument; '*' for width or precision takes an argument of its own.
+/// Formats one conversion such as "%5.2f". A '*' for width or precision consumes an extra argument.
 void convert(const Thread& thread, std::string& text, std::string conversion, Arguments& arguments) {
   for (size_t star; (star = conversion.find('*')) != std::string::npos;)
     conversion.replace(star, 1, std::to_string(arguments.take<int32_t>()));
@@ -72,13 +72,13 @@ void device_printf(Thread& thread, std::byte* result, const std::byte* format, c
       ++count;
     }
   }
-  std::fwrite(text.data(), 1, text.size(), stdout);  // one call, so that lines of blocks on other cores do not mix
+  std::fwrite(text.data(), 1, text.size(), stdout);  // one call, so output from other cores does not interleave
   write_parameter<int32_t>(result, count);
 }
 
 void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line, const std::byte* function,
                           const std::byte*, const SourceLine* place) {
-  thread_local std::string sentence;  // outlives what stop() unwinds
+  thread_local std::string sentence;  // outlives the stack that stop() abandons
   sentence = fmt::format("assertion '{}' failed in {}, {}:{}", text_at(thread, message), text_at(thread, function), text_at(thread, file),
                          read_parameter<uint32_t>(line));
   stop(thread, place, sentence.c_str());

@@ -11,13 +11,13 @@ namespace {
 
 constexpr std::size_t kGuard = 4096;
 constexpr std::size_t kStack = std::size_t{512} << 10;  // a GPU gives a thread at most 512 KiB of local memory
-constexpr uint32_t kColours = 61;                       // shifts of 17 cache lines: a different set each, within 68 KiB
+constexpr uint32_t kColours = 61;                       // offsets in steps of 17 cache lines: distinct sets within 68 KiB
 
 }  // namespace
 
 Fibre::Fibre(uint32_t number) {
   void* const memory = mmap(nullptr, kGuard + kStack, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-  REQUIRE(memory != MAP_FAILED, "there is no memory for the stack of a CUDA thread ({} bytes)", kGuard + kStack);
+  REQUIRE(memory != MAP_FAILED, "cannot allocate the stack of a CUDA thread ({} bytes)", kGuard + kStack);
   memory_ = static_cast<std::byte*>(memory);
   mprotect(memory_, kGuard, PROT_NONE);
   top_ = memory_ + kGuard + kStack - number % kColours * 17 * 64;
@@ -29,8 +29,8 @@ bool Fibre::has_guard_at(const void* address) const { return address >= memory_ 
 
 #if defined(__x86_64__)
 
-// The registers that a function of the System V ABI must preserve, then the return address: what lies on a stack that
-// is not running. MXCSR and the x87 control word are the same in all fibres.
+// A suspended stack holds the System V callee-saved registers followed by the return address. MXCSR and the x87 control word are the same
+// in all fibres.
 asm(R"(
 .text
 .p2align 4

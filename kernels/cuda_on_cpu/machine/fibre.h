@@ -1,4 +1,4 @@
-// Fibres: stacks that one OS thread switches between by hand. Each runs CUDA threads, one after the other.
+// Fibres: stacks that one OS thread switches between cooperatively. Each runs CUDA threads one after another.
 #pragma once
 
 #include <cstddef>
@@ -10,7 +10,7 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// Where an execution goes on: a stack pointer, below which the registers lie that a call preserves.
+/// A suspended execution: a pointer to the stack that holds its callee-saved registers.
 struct Context {
 #if defined(__x86_64__)
   void* stack_pointer = nullptr;
@@ -19,20 +19,19 @@ struct Context {
 #endif
 };
 
-/// Saves where the caller is in `from` and goes on at `to`. Returns when someone switches back.
+/// Saves the caller's context in `from` and resumes `to`. Returns when `from` is resumed.
 void switch_context(Context& from, const Context& to);
 
-/// A stack with a guard page below it. Must not be moved: the stack's owner is known by its address.
+/// A stack with a guard page below it. Must not be moved, because its address identifies it.
 class Fibre {
  public:
-  /// `number` shifts the top of the stack by some cache lines: equal frames of equal stacks would all compete for the
-  /// same sets of the cache.
+  /// `number` offsets the top of the stack by a few cache lines, so identical frames do not compete for the same cache sets.
   explicit Fibre(uint32_t number);
   ~Fibre();
   Fibre(const Fibre&) = delete;
   Fibre& operator=(const Fibre&) = delete;
 
-  /// The next switch to context() calls entry(), which must not return. What was on the stack is forgotten.
+  /// Discards the stack's contents. The next switch to context() calls entry(), which must not return.
   void restart(void (*entry)());
 
   bool has_guard_at(const void* address) const;

@@ -65,7 +65,7 @@ std::string in_brackets(std::span<const uint32_t> index) { return fmt::format("(
 std::string thread_name(const Block& block, uint32_t thread) { return "thread " + in_brackets(block.threads[thread].tid); }
 
 std::string at(const SourceLine* place) {
-  if (place == nullptr) return "an unknown place";
+  if (place == nullptr) return "an unknown location";
   return fmt::format("{}:{}: {}", place->file, place->line, place->instruction);
 }
 

@@ -1,5 +1,5 @@
-// Findings: what the machine objects to in a kernel. A finding ends its launch, is printed to stderr, and makes the CUDA
-// runtime return an error from then on, as a GPU would.
+// A finding is an error detected in a kernel. It aborts the launch, is printed to stderr and becomes a sticky error of the CUDA runtime, as
+// on a GPU.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -10,34 +10,34 @@
 namespace skewbench::cuda_on_cpu {
 
 struct Finding {
-  cudaError_t error;   ///< what the runtime returns
-  std::string kernel;  ///< as in the source, without its parameters' names
+  cudaError_t error;   ///< returned by the runtime
+  std::string kernel;  ///< demangled name
   std::string text;    ///< the whole report, as printed
 };
 
 // --- for tests -----------------------------------------------------------------------------------------------------------
 
-/// The findings since the last call, and takes back the error that the runtime returns because of them.
+/// Returns the findings since the last call and clears the sticky error.
 std::vector<Finding> take_findings();
 
-/// Whether findings are printed; they are, unless a test that provokes them says no.
+/// Enables or disables the printing of findings. It is on by default.
 void print_findings(bool on);
 
-/// As SKEWBENCH_CUDA_CHECKS, from the next launch on.
+/// Overrides SKEWBENCH_CUDA_CHECKS for subsequent launches.
 void set_checks(bool on);
 
-/// As SKEWBENCH_CUDA_WATCHDOG, from the next launch on.
+/// Overrides SKEWBENCH_CUDA_WATCHDOG for subsequent launches.
 void set_watchdog(double seconds);
 
-/// As SKEWBENCH_CUDA_ORDER, from the next launch on. False if the text is not understood.
+/// Overrides SKEWBENCH_CUDA_ORDER for subsequent launches. Returns false for an invalid value.
 bool set_order(const std::string& order);
 
-// --- for the machine ------------------------------------------------------------------------------------------------------
+// --- internal ------------------------------------------------------------------------------------------------------
 
-/// Records and prints it. May be called by several OS threads.
+/// Records and prints a finding. Thread-safe.
 void record(Finding finding);
 
-/// The error of the findings that nobody took; cudaSuccess without one.
+/// Returns the error of the findings not yet taken, or cudaSuccess.
 cudaError_t sticky_error();
 void forget_sticky_error();
 

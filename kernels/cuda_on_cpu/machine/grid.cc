@@ -13,7 +13,7 @@ uint32_t modes = kChecks;
 
 namespace {
 
-/// In which order the blocks [0, count) run: a walk of a step that has no divisor in common with their number.
+/// Execution order of blocks [0, count): a walk with a stride that is coprime to `count`.
 class BlockOrder {
  public:
   BlockOrder(uint64_t count, const Settings& s) : count_(count) {
@@ -30,7 +30,7 @@ class BlockOrder {
   uint64_t count_, first_ = 0, step_ = 1;
 };
 
-// Blocks with their stacks are kept from launch to launch.
+// Blocks and their stacks are reused across launches.
 Block& block_of_thread(std::size_t i) {
   static std::vector<std::unique_ptr<Block>>& blocks = *new std::vector<std::unique_ptr<Block>>;
   while (blocks.size() <= i) blocks.push_back(std::make_unique<Block>());

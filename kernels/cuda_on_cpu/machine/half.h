@@ -1,4 +1,4 @@
-// What PTX's instructions on f16, bf16 and pairs of them compute. Values are bits: uint16_t, or uint32_t for a pair.
+// Semantics of PTX instructions on f16, bf16 and their pairs. Values are bit patterns: uint16_t, or uint32_t for a pair.
 //
 // Every operation is exact (or rounded to odd) in double and then rounded once.
 #pragma once
@@ -25,7 +25,7 @@ struct Bf16 {
   static constexpr uint16_t kOne = 0x3f80;
 };
 
-/// The f16 next to the nearest one where that lies on the wrong side.
+/// Rounds to the nearest f16, then steps to its neighbour if that was the wrong direction.
 template <Rounding rounding>
 inline uint16_t to_f16(double x) {
   const uint16_t nearest = F16::nearest(x);
@@ -91,7 +91,7 @@ inline uint16_t half_tanh(uint16_t x) {
   return F::nearest(__builtin_tanh(double(F::value(x))));
 }
 
-// The same on pairs.
+// The same operations on pairs.
 #define ON_PAIRS(operation)                                                                                                             \
   template <class F, class... Pairs>                                                                                                    \
   inline uint32_t operation(uint32_t first, Pairs... others) {                                                                          \

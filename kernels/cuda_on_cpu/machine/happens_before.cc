@@ -97,45 +97,46 @@ void BetweenBlocks::fence(uint32_t block, uint32_t thread, HappensBefore& order)
 
 void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore& order, uint64_t place, bool reads, bool writes) {
   const std::lock_guard lock(mutex_);
-  OfBlock& mine = blocks_[block];
-  if (const auto told = told_.lower_bound({place, 0}); reads && told != told_.end() && told->first == place) {
-    mine.last_heard = {place, thread};
-    mine.heard.try_emplace(mine.last_heard, order.now());
+  BlockState& mine = blocks_[block];
+  if (const auto released = released_.lower_bound({place, 0}); reads && released != released_.end() && released->first == place) {
+    mine.last_acquired = {place, thread};
+    mine.acquired.try_emplace(mine.last_acquired, order.now());
   }
   if (!writes) return;
-  bool tells = false;
-  for (Fence& fence : mine.fences) {  // its own one, and those before a barrier that it has passed
+  bool releases = false;
+  for (Fence& fence : mine.fences) {  // this thread's fence, and those before a barrier it has passed
     if (!order.is_ordered(fence.last.own, fence.thread, thread)) continue;
-    fence.told = fence.last;
-    tells = true;
+    fence.released = fence.last;
+    releases = true;
   }
-  if (tells) told_.emplace(place, block);
+  if (releases) released_.emplace(place, block);
 }
 
-bool BetweenBlocks::has_heard(uint32_t from, const Listener& to) const {
+bool BetweenBlocks::acquired_from(uint32_t from, const Acquirer& to) const {
   const auto mine = blocks_.find(to.block);
   if (mine == blocks_.end()) return false;
-  const auto is_heard = [&](const auto& heard) {
-    const auto& [place, thread] = heard.first;
-    return to.order.is_ordered(heard.second, thread, to.thread) && told_.contains({place, from});
+  const auto is_acquired = [&](const auto& acquired) {
+    const auto& [place, thread] = acquired.first;
+    return to.order.is_ordered(acquired.second, thread, to.thread) && released_.contains({place, from});
   };
-  const auto& heard = mine->second.heard;
-  const auto last = heard.find(mine->second.last_heard);  // mostly it is this one
-  return (last != heard.end() && is_heard(*last)) || std::any_of(heard.begin(), heard.end(), is_heard);
+  const auto& acquired = mine->second.acquired;
+  const auto last = acquired.find(mine->second.last_acquired);  // the most likely match
+  return (last != acquired.end() && is_acquired(*last)) || std::any_of(acquired.begin(), acquired.end(), is_acquired);
 }
 
-bool BetweenBlocks::is_told(uint32_t from, const Listener& to) const {
+bool BetweenBlocks::has_acquired(uint32_t from, const Acquirer& to) const {
   const std::lock_guard lock(mutex_);
-  return has_heard(from, to);
+  return acquired_from(from, to);
 }
 
-bool BetweenBlocks::is_told(uint32_t from, uint32_t u, uint32_t stamp, const Listener& to) const {
+bool BetweenBlocks::has_acquired(uint32_t from, uint32_t u, uint32_t stamp, const Acquirer& to) const {
   const std::lock_guard lock(mutex_);
-  if (!has_heard(from, to)) return false;
+  if (!acquired_from(from, to)) return false;
   const std::vector<Fence>& fences = blocks_.find(from)->second.fences;
   return std::any_of(fences.begin(), fences.end(), [&](const Fence& fence) {
-    const HappensBefore::Known& told = fence.told;
-    return stamp < told.of_all || (u / 32 == fence.thread / 32 && stamp < told.of_warp) || (u == fence.thread && stamp < told.own);
+    const HappensBefore::Known& released = fence.released;
+    return stamp < released.of_all || (u / 32 == fence.thread / 32 && stamp < released.of_warp) ||
+           (u == fence.thread && stamp < released.own);
   });
 }
 

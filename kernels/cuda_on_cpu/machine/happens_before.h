@@ -1,13 +1,12 @@
-// Which accesses of a block's threads are ordered: by barriers and warp collectives, and by nothing else. And what blocks tell
-// each other by fences and atomic operations.
+// The happens-before relation. Within a block, only barriers and warp collectives order accesses. Between blocks, fences and atomic
+// operations do.
 //
-// One clock counts the synchronisations of a block; an access is stamped with the clock's value. All threads of a block run
-// on one OS thread, so an access with a stamp below a synchronisation's number came before it. Thus
-//     u's access at `stamp` is ordered before t's access now  <=>  stamp < the number of the last synchronisation
-//                                                                  that brings u's past to t
-// and that number is the largest of: the last barrier of the whole block; the last collective of the whole warp, if u and t
-// share it; known[t][u], for what partial masks and named barriers have passed on. The rows of `known` exist only for threads
-// that took part in such a thing since the last barrier of the whole block, which makes them all obsolete.
+// One clock counts the synchronisations of a block, and each access is stamped with its value. All threads of a block run on one OS thread,
+// so an access with a stamp below a synchronisation's number preceded it. Therefore
+//     u's access at `stamp` happens before t's current access  <=>  stamp < the number of the last synchronisation from u to t.
+// That number is the maximum of three: the last full-block barrier, the last full-warp collective if u and t are in one warp, and
+// known[t][u], which tracks partial masks and named barriers. A thread has a row in `known` only if it used those since the last full-block
+// barrier, which makes all rows obsolete.
 #pragma once
 
 #include <atomic>
@@ -23,7 +22,7 @@ namespace skewbench::cuda_on_cpu {
 
 class HappensBefore {
  public:
-  void start(uint32_t threads);  ///< a block begins
+  void start(uint32_t threads);  ///< resets for a new block
 
   uint32_t now() const { return clock_; }
 
@@ -35,12 +34,12 @@ class HappensBefore {
   /// Whether `stamp` was before the last barrier of the block, or the last collective of this warp.
   bool is_before_full(uint32_t stamp) const { return stamp < last_full_; }
   bool is_before_warp(uint32_t stamp, uint32_t warp) const { return stamp < last_of_warp_[warp]; }
-  /// Whether t knows of `stamp` for one lane of another warp, or for every lane of several.
+  /// Whether `stamp` is ordered before t for some lane of another warp, or for every lane of several.
   bool is_some_lane_ordered(uint32_t stamp, uint32_t warp, uint32_t t) const;
   bool are_warps_ordered(uint32_t stamp, uint32_t warps, uint32_t t) const;
 
-  /// What t knows of: everybody's accesses below `of_all`, its warp's below `of_warp`, its own below `own`. With partial masks and
-  /// named barriers `of_all` is as high as for the thread that t knows best.
+  /// Accesses ordered before t: any thread's with a stamp below `of_all`, its warp's below `of_warp` and its own below `own`. With partial
+  /// masks and named barriers, `of_all` is the maximum over all threads.
   struct Known {
     uint32_t of_all = 0, of_warp = 0, own = 0;
   };
@@ -48,10 +47,10 @@ class HappensBefore {
 
   // --- synchronisations
   void whole_block();
-  void whole_warp(uint32_t warp, uint32_t lanes);  ///< `lanes`: how many the warp has
-  /// `members` meet; what `passed_on` holds (below) reaches them, too.
+  void whole_warp(uint32_t warp, uint32_t lanes);  ///< `lanes` is the size of the warp
+  /// Synchronises `members` with each other and with the clocks in `passed_on` (see leave()).
   void some(std::span<const uint16_t> members, std::vector<uint32_t>& passed_on);
-  /// A thread that does not wait leaves what it knows in `passed_on`, for those who will.
+  /// Merges the clocks of a thread that arrives without waiting into `passed_on`.
   void leave(uint32_t t, std::vector<uint32_t>& passed_on);
 
  private:
@@ -64,47 +63,47 @@ class HappensBefore {
   uint32_t clock_ = 1;
   uint32_t last_full_ = 0;
   uint32_t last_of_warp_[32] = {};
-  uint32_t generation_ = 1;       // of rows: counts the barriers of the whole block
+  uint32_t generation_ = 1;       // current row generation; counts full-block barriers
   std::vector<uint32_t> row_of_;  // generation in which a thread got its row
   std::vector<uint32_t> rows_;
   std::vector<uint32_t> scratch_;
 };
 
-/// What the blocks of a launch tell each other. A thread that executes a fence, and an atomic operation behind it, tells what it
-/// knew at the fence; a block that reads the same place by an atomic operation later has heard of it: the thread that does so, and
-/// whoever is ordered after that. Later is when the block runs: with blocks on several OS threads something told too late may pass.
+/// Release-acquire ordering between the blocks of a launch. A fence followed by an atomic operation releases everything ordered before the
+/// fence. A later atomic read of that address acquires it, for the reading thread and all threads ordered after it. "Later" means execution
+/// order, so with several OS threads a release that comes too late may go unnoticed.
 class BetweenBlocks {
  public:
-  bool is_used() const { return is_used_.load(std::memory_order_relaxed); }  ///< there was a fence
+  bool is_used() const { return is_used_.load(std::memory_order_relaxed); }  ///< true once a fence has executed
 
   void fence(uint32_t block, uint32_t thread, HappensBefore& order);
   void atomic(uint32_t block, uint32_t thread, const HappensBefore& order, uint64_t place, bool reads, bool writes);
 
-  /// Thread t of a block, and its order.
-  struct Listener {
+  /// Thread t of a block, with that block's ordering.
+  struct Acquirer {
     uint32_t block, thread;
     const HappensBefore& order;
   };
-  /// Whether `to` has heard of what thread u of block `from` did at `stamp`; or of that block at all.
-  bool is_told(uint32_t from, uint32_t u, uint32_t stamp, const Listener& to) const;
-  bool is_told(uint32_t from, const Listener& to) const;
+  /// Whether `to` has acquired the access at `stamp` by thread u of block `from`, or anything from that block.
+  bool has_acquired(uint32_t from, uint32_t u, uint32_t stamp, const Acquirer& to) const;
+  bool has_acquired(uint32_t from, const Acquirer& to) const;
 
  private:
   struct Fence {
     uint32_t thread;
-    HappensBefore::Known last, told;
+    HappensBefore::Known last, released;
   };
-  struct OfBlock {
-    std::vector<Fence> fences;                                // one a thread
-    std::map<std::pair<uint64_t, uint32_t>, uint32_t> heard;  // place and thread, and the stamp when it first heard there
-    std::pair<uint64_t, uint32_t> last_heard;
+  struct BlockState {
+    std::vector<Fence> fences;                                   // one per thread
+    std::map<std::pair<uint64_t, uint32_t>, uint32_t> acquired;  // (address, thread) -> stamp of the first acquire
+    std::pair<uint64_t, uint32_t> last_acquired;
   };
-  bool has_heard(uint32_t from, const Listener& to) const;
+  bool acquired_from(uint32_t from, const Acquirer& to) const;
 
   std::atomic<bool> is_used_ = false;
   mutable std::mutex mutex_;
-  std::unordered_map<uint32_t, OfBlock> blocks_;
-  std::set<std::pair<uint64_t, uint32_t>> told_;  // place and block
+  std::unordered_map<uint32_t, BlockState> blocks_;
+  std::set<std::pair<uint64_t, uint32_t>> released_;  // (address, block)
 };
 
 }  // namespace skewbench::cuda_on_cpu

@@ -1,4 +1,4 @@
-// What a checked access looks at before it happens.
+// The checks that run before each memory access.
 #include "kernels/cuda_on_cpu/machine/inspect.h"
 
 #include <fmt/format.h>
@@ -10,8 +10,8 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-// A place in 32 bits, for what is kept of every access. Tables of places are static data of the program, so they lie within
-// 2 GiB of each other. 0: not to be expressed so.
+// Source locations are packed into 32-bit offsets from this origin. Their tables are static data, so they are within 2 GiB of it. 0 means
+// that the location cannot be represented.
 constexpr char kPlaceOrigin = 0;
 
 int32_t pack(const SourceLine* place) {
@@ -51,7 +51,7 @@ Accessor accessor(const Inspected& what, const BetweenBlocks* others, uint32_t e
   return {what.block.checks.order, others, epoch, block, what.me.number, what.me.warp, 1u << what.me.lane, what.access, pack(what.place)};
 }
 
-/// Lanes of a warp may store the same value to one place by one instruction.
+/// Lanes of a warp may store the same value to one address in the same instruction.
 Conflict add(Cells cells, uint64_t offset, const Inspected& what, Accessor by, const std::byte* memory) {
   const Conflict conflict = cells.add(offset, what.bytes, by);
   if (!conflict.exists || what.stored == nullptr || std::memcmp(memory, what.stored, what.bytes) != 0) return conflict;
@@ -63,15 +63,18 @@ void inspect_local(const Inspected& what) {
   for (const LocalArray& array : what.me.locals)
     if (what.address >= array.begin && what.address + what.bytes <= array.begin + array.bytes) return;
   if (what.address < 4096)
-    object(what, cudaErrorIllegalAddress, fmt::format("{} through a null pointer, at 0x{:x}", describe(what, "generic"), what.address));
-  object(what, cudaErrorIllegalAddress,
-         fmt::format("{} at 0x{:x}, which is in no array of this thread{}", describe(what, "local"), what.address,
-                     what.me.locals.empty() ? "" : fmt::format(" (its first one has {} bytes)", what.me.locals.front().bytes)));
+    fail_access(what, cudaErrorIllegalAddress,
+                fmt::format("{} through a null pointer, at 0x{:x}", describe(what, "generic"), what.address));
+  fail_access(what, cudaErrorIllegalAddress,
+              fmt::format("{} at 0x{:x}, which is outside this thread's arrays{}", describe(what, "local"), what.address,
+                          what.me.locals.empty() ? "" : fmt::format(" (its first one has {} bytes)", what.me.locals.front().bytes)));
 }
 
 }  // namespace
 
-void object(const Inspected& what, cudaError_t error, const std::string& text) { what.block.find(what.me, error, what.place, text); }
+void fail_access(const Inspected& what, cudaError_t error, const std::string& text) {
+  what.block.fail_launch(what.me, error, what.place, text);
+}
 
 std::string describe_shared(const Inspected& what) {
   return fmt::format("{} at offset {}", describe(what, "shared"), static_cast<int32_t>(what.address));
@@ -85,7 +88,7 @@ void inspect_global(const Inspected& what) {
   if (!checks.allocations.has(what.place, what.address, what.bytes)) {
     const Allocation* const allocation = find_allocation(what.address);
     if (allocation == nullptr || what.address + what.bytes > allocation->end())
-      object(what, cudaErrorIllegalAddress, describe_global(what));
+      fail_access(what, cudaErrorIllegalAddress, describe_global(what));
     checks.allocations.remember(what.place, *allocation);
   }
   Launch& launch = *what.block.launch;
@@ -99,13 +102,13 @@ void inspect_global(const Inspected& what) {
                    locate(what.me, Space::global, what.address));
   }
   if (conflict.exists)
-    object(what, cudaErrorLaunchFailure,
-           fmt::format("race: {}, and {}: nothing orders them", describe_global(what), describe_other(what, conflict)));
+    fail_access(what, cudaErrorLaunchFailure,
+                fmt::format("race: {} is not synchronised with {}", describe_global(what), describe_other(what, conflict)));
 }
 
 void check_shared_bounds(const Inspected& what) {
   if (what.address + what.bytes > what.me.shared_bytes)
-    object(what, cudaErrorIllegalAddress, fmt::format("{}, but the block has {} bytes of it", describe_shared(what), what.me.shared_bytes));
+    fail_access(what, cudaErrorIllegalAddress, fmt::format("{}, but the block has {} bytes", describe_shared(what), what.me.shared_bytes));
 }
 
 void inspect_shared(const Inspected& what) {
@@ -114,11 +117,11 @@ void inspect_shared(const Inspected& what) {
   const auto offset = static_cast<uint32_t>(what.address);
   if (checks.awaited.count > 0) check_awaited(what);
   if (reads(what.access) && !checks.written.is_set(offset, what.bytes))
-    object(what, cudaErrorLaunchFailure, fmt::format("{}, which no thread of the block has written", describe_shared(what)));
+    fail_access(what, cudaErrorLaunchFailure, fmt::format("{}, which no thread of the block has written", describe_shared(what)));
   const Conflict conflict = add(checks.shared_cells, offset, what, accessor(what, nullptr, checks.run, 0), what.me.shared + offset);
   if (conflict.exists)
-    object(what, cudaErrorLaunchFailure,
-           fmt::format("race: {}, and {}: nothing orders them", describe_shared(what), describe_other(what, conflict)));
+    fail_access(what, cudaErrorLaunchFailure,
+                fmt::format("race: {} is not synchronised with {}", describe_shared(what), describe_other(what, conflict)));
   if (writes(what.access)) checks.written.set(offset, what.bytes);
 }
 
@@ -135,10 +138,10 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
   }
   if ((modes & kCounts) != 0) count_access(block.counts, block.launch->number, space, what.address, bytes, access);
   if (!block.has_checks) return;
-  if (block.is_late.load(std::memory_order_relaxed)) block.stop_late(me, place);
+  if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, place);
   if (address % bytes != 0)
-    object(what, cudaErrorMisalignedAddress,
-           fmt::format("{} at 0x{:x}, which is not a multiple of {}", describe(what, "misaligned"), address, bytes));
+    fail_access(what, cudaErrorMisalignedAddress,
+                fmt::format("{} at 0x{:x}, which is not a multiple of {}", describe(what, "misaligned"), address, bytes));
   switch (space) {
     case Space::global: return inspect_global(what);
     case Space::shared: return inspect_shared(what);
@@ -158,7 +161,7 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes) {
   std::vector<LocalArray>& locals = thread.block->self(thread).locals;
   const auto address = reinterpret_cast<uint64_t>(begin);
   for (LocalArray& known : locals)
-    if (known.begin == address) {  // a function called once more
+    if (known.begin == address) {  // the function was called again
       known.bytes = bytes;
       return;
     }
@@ -166,7 +169,7 @@ void declare_local(Thread& thread, const void* begin, uint32_t bytes) {
 }
 
 void stop(Thread& thread, const SourceLine* place, const char* what) {
-  thread.block->find(thread.block->self(thread), cudaErrorAssert, place, what);
+  thread.block->fail_launch(thread.block->self(thread), cudaErrorAssert, place, what);
 }
 
 }  // namespace skewbench::cuda_on_cpu

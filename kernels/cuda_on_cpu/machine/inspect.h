@@ -1,4 +1,4 @@
-// The parts of inspect() (thread.h), for operations that are more than one access.
+// The individual checks of inspect() (thread.h), for operations that make several accesses.
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/block.h"
@@ -13,22 +13,22 @@ struct Inspected {
   uint32_t bytes;
   Access access;
   const SourceLine* place;
-  const void* stored = nullptr;  ///< by a write, if it is known
+  const void* stored = nullptr;  ///< the value written, if known
 };
 
-/// Bounds and races; alignment is the caller's. Bytes: 1, 2 or a multiple of 4 at an aligned word.
+/// Checks bounds and races. The caller checks alignment. The size is 1, 2, or a multiple of 4 at a word-aligned address.
 void inspect_global(const Inspected& what);
 
-/// Bounds, copies under way, bytes that nobody wrote, races.
+/// Checks bounds, pending copies, uninitialised bytes and races.
 void inspect_shared(const Inspected& what);
 
-/// Only that it lies within the block's shared memory.
+/// Checks only that the access is within the block's shared memory.
 void check_shared_bounds(const Inspected& what);
 
-/// That no cp.async will still write there.
+/// Checks that no pending cp.async writes to these bytes.
 void check_awaited(const Inspected& what);
 
-[[noreturn]] void object(const Inspected& what, cudaError_t error, const std::string& text);
+[[noreturn]] void fail_access(const Inspected& what, cudaError_t error, const std::string& text);
 
 /// "a read of 4 bytes of shared memory at offset 16"
 std::string describe_shared(const Inspected& what);

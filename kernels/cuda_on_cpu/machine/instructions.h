@@ -1,5 +1,4 @@
-// What translated code calls besides memory: printf and assert of CUDA's device library, the clock, collectives made of the exchange of
-// values.
+// Support functions for translated code: device printf and assert, the clock, and collectives built on exchange().
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/half.h"
@@ -7,14 +6,14 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// vprintf: `format` and `arguments` hold the addresses of the text and of the arguments; `result` gets their number.
+/// vprintf: `format` and `arguments` hold the addresses of the format string and the arguments. `result` receives the argument count.
 void device_printf(Thread& thread, std::byte* result, const std::byte* format, const std::byte* arguments);
 
-/// __assertfail(message, file, line, function, size of a character): a finding with the assertion's own text.
+/// __assertfail(message, file, line, function, character size): reports a finding with the assertion's text.
 [[noreturn]] void device_assert_failed(Thread& thread, const std::byte* message, const std::byte* file, const std::byte* line,
                                        const std::byte* function, const std::byte* character, const SourceLine* place);
 
-/// Nanoseconds of a clock that never goes back: %clock and %globaltimer.
+/// Returns monotonic nanoseconds, for %clock and %globaltimer.
 uint64_t clock_ticks();
 
 inline uint32_t warps_of(const Thread& thread) { return (thread.ntid[0] * thread.ntid[1] * thread.ntid[2] + 31) / 32; }

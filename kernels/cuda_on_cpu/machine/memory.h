@@ -1,7 +1,7 @@
-// How translated code reaches memory.
+// Memory accesses of translated code.
 //
-// What does not change during a launch (the modes, the offsets of device and shared memory) is in local variables of the
-// kernel, so that an access without checks is one test of a register and one move.
+// Values that are constant during a launch (the modes and the offsets of device and shared memory) are kept in local variables. An
+// unchecked access is then one register test and one move.
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/thread.h"
@@ -41,7 +41,7 @@ struct Memory {
     __builtin_memcpy(at<space>(address), &value, sizeof(T));
   }
 
-  /// Replaces the value by update(value) in one step and returns the one before: blocks may run on several cores.
+  /// Atomically replaces the value with update(value) and returns the old one. Blocks may run on several cores.
   template <Space space, class T, class Update>
   T atomic(uint64_t address, Update update, const SourceLine* place) const {
     if (__builtin_expect(mode_bits != 0, 0)) inspect(thread, space, address, sizeof(T), Access::atomic, place);
@@ -57,13 +57,13 @@ struct Memory {
     if (__builtin_expect(mode_bits & kChecks, 0)) cuda_on_cpu::fence(thread);
   }
 
-  /// At the head of a basic block.
+  /// Called at the start of each basic block.
   void count(uint32_t instructions) const {
     if (__builtin_expect(mode_bits & kCounts, 0)) count_instructions(thread, instructions);
   }
 };
 
-/// Parameters of kernels and functions: not memory that other threads see, so nothing to inspect.
+/// Accesses a kernel or function parameter. Parameters are private to the thread and need no checks.
 template <class T>
 inline T read_parameter(const void* from) {
   T value;
@@ -76,7 +76,7 @@ inline void write_parameter(void* to, T value) {
   __builtin_memcpy(to, &value, sizeof(T));
 }
 
-/// The address that device code has for local memory, a parameter, or (as a generic one) shared memory; and back.
+/// Converts between host pointers and the addresses of local memory, parameters and generic shared memory.
 inline uint64_t address_of(const void* host) { return reinterpret_cast<uint64_t>(host); }
 inline std::byte* pointer_to(uint64_t address) { return reinterpret_cast<std::byte*>(address); }
 

@@ -16,8 +16,8 @@ Set atomics(Cell& cell) { return {cell.atomic_first, cell.atomic_mask, cell.atom
 
 constexpr int kAllOrdered = -1;
 
-/// A member that is not ordered before `by`, or kAllOrdered. What is unordered at the set's first stamp is unordered at a
-/// member's own one, which may be later.
+/// Returns a member that is not ordered before `by`, or kAllOrdered. If a member is unordered at the set's first stamp, it is also
+/// unordered at its own stamp, which is no earlier.
 int unordered_member(const Set& set, const Accessor& by) {
   if (set.warp == Cell::kNone || by.order.is_before_full(set.first)) return kAllOrdered;
   if (set.warp == by.warp && ((set.mask & ~by.lane_bit) == 0 || by.order.is_before_warp(set.first, by.warp))) return kAllOrdered;
@@ -27,7 +27,7 @@ int unordered_member(const Set& set, const Accessor& by) {
     if (set.warp != Cell::kSeveral) {
       if (!by.order.is_ordered(set.first, u, by.thread)) return static_cast<int>(u);
     } else if (bit != by.warp && !by.order.is_some_lane_ordered(set.first, bit, by.thread)) {
-      return static_cast<int>(32 * bit);  // whichever lane of that warp it was
+      return static_cast<int>(32 * bit);  // the exact lane is unknown
     }
   }
   return kAllOrdered;
@@ -38,7 +38,7 @@ bool may_replace(const Set& set, const Accessor& by) {
   return by.order.is_before_full(set.first) || by.order.are_warps_ordered(set.first, set.mask, by.thread);
 }
 
-/// Whether `by` begins the set anew.
+/// Adds `by` to the set. Returns true if it replaces the earlier members.
 bool insert(Set set, const Accessor& by) {
   if (may_replace(set, by)) {
     set.first = by.order.now();
@@ -68,22 +68,22 @@ void put(Cell& cell, const Accessor& by) {
       break;
     case Access::atomic:
     case Access::atomic_write: insert(atomics(cell), by); break;
-    case Access::atomic_read: break;  // a plain write that comes later is not seen
+    case Access::atomic_read: break;  // a race with a later plain write is not detected
   }
 }
 
-/// A member of a set, or a thread of a warp that has one.
+/// Returns a member of the set, or a thread in a member's warp.
 uint32_t one_of(uint8_t warp, uint32_t mask) {
   const auto bit = static_cast<uint32_t>(std::countr_zero(mask));
   return warp == Cell::kSeveral ? 32 * bit : 32u * warp + bit;
 }
 
-/// Whether `by` was told of what other blocks did to the cell.
-bool is_told(const Cell& cell, const Accessor& by) {
+/// Whether `by` has acquired the accesses of other blocks to the cell.
+bool has_acquired(const Cell& cell, const Accessor& by) {
   if (by.others == nullptr || !by.others->is_used()) return false;
-  const BetweenBlocks::Listener me{by.block, by.thread, by.order};
-  if ((cell.writer & Cell::kSeveralBlocks) != 0) return by.others->is_told(cell.block != by.block ? cell.block : cell.write_stamp, me);
-  const auto knows = [&](uint32_t thread, uint32_t stamp) { return by.others->is_told(cell.block, thread, stamp, me); };
+  const BetweenBlocks::Acquirer me{by.block, by.thread, by.order};
+  if ((cell.writer & Cell::kSeveralBlocks) != 0) return by.others->has_acquired(cell.block != by.block ? cell.block : cell.write_stamp, me);
+  const auto knows = [&](uint32_t thread, uint32_t stamp) { return by.others->has_acquired(cell.block, thread, stamp, me); };
   const auto knows_set = [&](uint8_t warp, uint32_t mask, uint32_t first) {
     return warp == Cell::kNone || knows(one_of(warp, mask), first);
   };
@@ -99,7 +99,7 @@ void begin(Cell& cell, const Accessor& by) {
   put(cell, by);
 }
 
-/// The cell belongs to another block, or to several.
+/// Adds an access to a cell that belongs to another block or to several.
 Conflict add_of_another_block(Cell& cell, const Accessor& by) {
   const bool has_reads = cell.read_warp != Cell::kNone, has_atomics = cell.atomic_warp != Cell::kNone;
   const bool has_write = (cell.writer & Cell::kNobody) != Cell::kNobody;
@@ -112,7 +112,7 @@ Conflict add_of_another_block(Cell& cell, const Accessor& by) {
     cell.writer |= Cell::kSeveralBlocks;
     return {};
   }
-  if (is_told(cell, by)) {
+  if (has_acquired(cell, by)) {
     begin(cell, by);
     return {};
   }

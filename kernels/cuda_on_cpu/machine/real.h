@@ -1,6 +1,6 @@
-// What PTX's instructions on f32 and f64 compute, where C++ has no operator that does the same.
+// Semantics of the f32 and f64 PTX instructions that have no equivalent C++ operator.
 //
-// Approximations (.approx) are computed in double and rounded once: a GPU's own last bits are not specified.
+// Approximations (.approx) are computed in double and rounded once. The last bits on a GPU are unspecified.
 #pragma once
 
 #include "kernels/cuda_on_cpu/machine/arithmetic.h"
@@ -21,7 +21,7 @@ inline float flushed(float x) { return __builtin_fabsf(x) < 0x1p-126f ? __builti
 /// .sat: NaN becomes 0
 inline float saturated(float x) { return x > 0.0f ? (x < 1.0f ? x : 1.0f) : 0.0f; }
 
-/// A NaN counts only if both are; -0 is less than +0.
+/// Returns NaN only if both operands are NaN. -0 is less than +0.
 template <class T>
 inline T minimum(T a, T b) {
   if (is_nan(a)) return is_nan(b) ? canonical_nan(a) : b;
@@ -36,7 +36,7 @@ inline T maximum(T a, T b) {
   return a > b || (a == b && !has_sign(a)) ? a : b;
 }
 
-/// min.NaN, max.NaN: one NaN is enough.
+/// min.NaN, max.NaN: returns NaN if either operand is NaN.
 template <class T>
 inline T minimum_or_nan(T a, T b) {
   return is_nan(a) || is_nan(b) ? canonical_nan(a) : minimum(a, b);
@@ -46,12 +46,12 @@ inline T maximum_or_nan(T a, T b) {
   return is_nan(a) || is_nan(b) ? canonical_nan(a) : maximum(a, b);
 }
 
-// --- roundings other than to the nearest -------------------------------------------------------------------------------
+// --- directed rounding -------------------------------------------------------------------------------
 
 enum class Rounding { rn, rz, rm, rp };
 
-/// The sum rounded to odd: a last bit of 1 stands for whatever is behind it, so that a second rounding to a type with at
-/// least two bits less cannot go wrong.
+/// Returns the sum rounded to odd: the last bit is set if the sum is inexact. A second rounding to a type with at least two fewer bits is
+/// then correct.
 inline double sum_to_odd(double a, double b) {
   const double sum = a + b, of_b = sum - a, rest = (a - (sum - of_b)) + (b - of_b);  // sum + rest is exact
   auto pattern = bits<uint64_t>(sum);
@@ -60,7 +60,7 @@ inline double sum_to_odd(double a, double b) {
   return bits<double>(pattern);
 }
 
-/// The float next to x above it or below it.
+/// Returns the next float above or below x.
 inline float next_up(float x) {
   const auto pattern = bits<uint32_t>(x);
   return x == 0 ? 0x1p-149f : bits<float>(has_sign(x) ? pattern - 1 : pattern + 1);
@@ -80,7 +80,7 @@ inline float to_float(double x) {
 /// a and b are exact: floats, or the product of two.
 template <Rounding rounding>
 inline float rounded_sum(double a, double b) {
-  // Downwards, IEEE 754 gives a zero sum the negative sign, unless both are +0.
+  // When rounding down, IEEE 754 makes a zero sum negative unless both operands are +0.
   if (rounding == Rounding::rm && a + b == 0 && (has_sign(a) || has_sign(b))) return -0.0f;
   return to_float<rounding>(sum_to_odd(a, b));
 }

@@ -22,13 +22,13 @@ std::map<std::string, Variable>& variables() {
 
 }  // namespace
 
-// A template's instance may stand in several files; any of them will do.
+// A template instantiation may appear in several files. Any copy will do.
 RegisteredKernel::RegisteredKernel(const Kernel& kernel) { kernels().emplace(kernel.name, kernel); }
 
 RegisteredVariable::RegisteredVariable(const char* name, uint64_t bytes, const void* initial, uint64_t* address) {
   *address = allocate_device(bytes, true);
   if (*address == 0) {
-    std::fprintf(stderr, "CUDA on the CPU: there are no %llu bytes of device memory for the variable %s\n",
+    std::fprintf(stderr, "CUDA on the CPU: cannot allocate %llu bytes of device memory for the variable %s\n",
                  static_cast<unsigned long long>(bytes), name);
     std::_Exit(2);
   }

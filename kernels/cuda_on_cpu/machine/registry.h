@@ -1,4 +1,4 @@
-// What translated files have made known: kernels and variables by the names that nvcc's host code uses.
+// Registry of translated kernels and variables, keyed by the names in nvcc's host code.
 #pragma once
 
 #include <cstdint>
@@ -8,15 +8,15 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// Null where no translated file has it.
+/// Returns null if no translated file defines the kernel.
 const Kernel* find_kernel(const std::string& name);
 
-/// Where dynamic shared memory starts.
+/// Returns the offset of dynamic shared memory.
 inline uint32_t shared_begin(const Kernel& kernel) { return (kernel.static_shared_bytes + 15) / 16 * 16; }
 
 struct Variable {
   uint64_t address = 0, bytes = 0;
-  uint32_t definitions = 0;  ///< files that have one of this name: more than one cannot be told apart
+  uint32_t definitions = 0;  ///< number of files that define this name; more than one is ambiguous
 };
 const Variable* find_variable(const std::string& name);
 

@@ -1,4 +1,4 @@
-// The words of a finding.
+// Formats findings.
 #pragma once
 
 #include <span>
@@ -8,7 +8,7 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// A kernel's name as in the source.
+/// Returns a kernel's demangled name.
 std::string demangled(const char* name);
 
 /// "(3,0,0)"
@@ -20,7 +20,7 @@ std::string thread_name(const Block& block, uint32_t thread);
 /// "file:line: PTX text"
 std::string at(const SourceLine* place);
 
-/// The whole report of what one thread did.
+/// Returns the full report of a finding in one thread.
 std::string report(const Launch& launch, std::span<const uint32_t> block, const MachineThread& thread, const SourceLine* place,
                    const std::string& what);
 

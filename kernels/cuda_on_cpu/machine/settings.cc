@@ -9,7 +9,7 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// The whole of `text` as a number.
+/// Parses all of `text` as a number.
 template <class Number>
 bool parse(const std::string& text, Number& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -30,7 +30,7 @@ bool parse_switch(const std::string& text, bool& on) {
   return text == "0" || text == "1";
 }
 
-/// "11.0" as CUDA's own number, 11000.
+/// Parses "11.0" into CUDA's version number 11000.
 bool parse_version(const std::string& text, int& version) {
   const std::size_t dot = text.find('.');
   int major = 0, minor = 0;
@@ -73,7 +73,7 @@ Settings from_environment() {
     const std::string objection = apply_setting(result, variable.name, value);
     if (objection.empty()) continue;
     std::fprintf(stderr, "%s\n", objection.c_str());
-    std::_Exit(2);  // may run before main: nothing is there yet that an Error could be thrown to
+    std::_Exit(2);  // may run before main, where nothing could catch an Error
   }
   return result;
 }
@@ -83,9 +83,9 @@ Settings from_environment() {
 std::string apply_setting(Settings& settings, const std::string& name, const std::string& value) {
   for (const Variable& variable : kVariables) {
     if (name != variable.name) continue;
-    return variable.parse(value, settings) ? "" : fmt::format("{}={}: it must be {}", name, value, variable.takes);
+    return variable.parse(value, settings) ? "" : fmt::format("{}={}: expected {}", name, value, variable.takes);
   }
-  return fmt::format("{} is no variable of CUDA on the CPU", name);
+  return fmt::format("{} is not a setting of CUDA on the CPU", name);
 }
 
 Settings& settings() {

@@ -1,5 +1,5 @@
-// mma.sync and ldmatrix. Lanes publish where their operands are; the last one to arrive works for the whole warp, while
-// the others stand still.
+// mma.sync and ldmatrix. Each lane publishes the address of its operands. The last lane to arrive computes for the whole warp while the
+// others wait.
 #include <fmt/format.h>
 
 #include <bit>
@@ -23,7 +23,7 @@ float from_f16(uint16_t bits) { return static_cast<float>(std::bit_cast<_Float16
 float from_bf16(uint16_t bits) { return std::bit_cast<float>(uint32_t{bits} << 16); }
 float from_tf32(uint32_t bits) { return std::bit_cast<float>(bits & ~0x1FFFu); }  // 10 bits of significand
 
-/// Element `half` of a register of two 16-bit values, or a register that is one value.
+/// Returns element `half` of a register with two 16-bit values, or the register's single 32-bit value.
 template <Element element>
 float value_of(uint32_t word, uint32_t half) {
   if constexpr (element == Element::tf32) return from_tf32(word);
@@ -31,8 +31,8 @@ float value_of(uint32_t word, uint32_t half) {
   return element == Element::f16 ? from_f16(bits) : from_bf16(bits);
 }
 
-// Fragments (PTX ISA, "Matrix fragments for mma.m16n8k*"): lane = 4 g + t. A register holds P consecutive k: two of 16
-// bits, one of 32. Registers of a: rows g and g + 8 of k = P t ..., then both rows of the next 4 P columns; of b: column g.
+// Fragments (PTX ISA, "Matrix fragments for mma.m16n8k*"): lane = 4 g + t. A register holds P consecutive k (P = 2 for 16 bits, 1 for 32).
+// Registers of a hold rows g and g + 8 from k = P t, then both rows 4 P columns further. Registers of b hold column g.
 template <Element element, uint32_t K>
 void multiply(Block&, Warp&, const uint64_t* lanes) {
   constexpr uint32_t P = element == Element::tf32 ? 1 : 2, kStep = 4 * P;
@@ -50,7 +50,7 @@ void multiply(Block&, Warp&, const uint64_t* lanes) {
   }
   for (uint32_t lane = 0; lane < kLanes; ++lane) {
     const auto& operands = *reinterpret_cast<const Operands*>(lanes[lane]);
-    float results[4];  // d may be c
+    float results[4];  // d may alias c
     for (uint32_t i = 0; i < 4; ++i) {
       const uint32_t row = lane / 4 + 8 * (i / 2), column = 2 * (lane % 4) + i % 2;
       double sum = operands.c[i];
@@ -77,7 +77,8 @@ void ldmatrix(Thread& thread, uint32_t matrices, bool transposed, Space space, u
   if (space == Space::generic) {
     address -= reinterpret_cast<uint64_t>(thread.shared);
     if (address >= kSharedWindow && thread.lane < 8 * matrices)
-      thread.block->find(thread.block->self(thread), cudaErrorIllegalAddress, place, "ldmatrix from an address that is not shared memory");
+      thread.block->fail_launch(thread.block->self(thread), cudaErrorIllegalAddress, place,
+                                "ldmatrix from an address that is not shared memory");
   }
   // The rows of matrix m are at the addresses of lanes 8 m to 8 m + 7.
   const Gathered rows = gather(thread, kAllLanes, address, place);

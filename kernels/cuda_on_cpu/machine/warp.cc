@@ -1,4 +1,4 @@
-// What the lanes of a warp do together: bar.warp.sync, shfl, vote and whatever else is an exchange of one value a lane.
+// Warp collectives: bar.warp.sync, shfl, vote and the other operations that exchange one value per lane.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,27 +18,27 @@ Collective& collective_of(Warp& warp, uint32_t mask) {
   return *warp.collectives.back();
 }
 
-/// A lane that waits for the caller while the caller waits for it, with another mask: neither can go on.
+/// Detects the deadlock in which the caller and another lane wait for each other with different masks.
 void check_masks(Block& block, const Warp& warp, const MachineThread& me, uint32_t mask, const SourceLine* place) {
   for (const auto& other : warp.collectives) {
     if (other->mask == mask || (other->arrived & mask) == 0 || (other->mask >> me.lane & 1) == 0) continue;
     const auto lane = static_cast<uint32_t>(std::countr_zero(other->arrived & mask));
-    block.find(me, cudaErrorLaunchFailure, place,
-               fmt::format("lanes of a warp name different masks: this one 0x{:08x}, lane {} 0x{:08x} at {}", mask, lane, other->mask,
-                           at(block.threads[me.warp * kLanes + lane].place)));
+    block.fail_launch(me, cudaErrorLaunchFailure, place,
+                      fmt::format("lanes of a warp use different masks: this one 0x{:08x}, lane {} 0x{:08x} at {}", mask, lane, other->mask,
+                                  at(block.threads[me.warp * kLanes + lane].place)));
   }
 }
 
-/// Elsewhere a lane that has returned counts as arrived; mma and ldmatrix need all 32.
+/// mma and ldmatrix need all 32 lanes. Other collectives treat a returned lane as arrived.
 void check_all_lanes(Block& block, const Warp& warp, const MachineThread& me, const SourceLine* place) {
   const uint32_t missing = ~warp.lanes | warp.exited;
   if (missing == 0) return;
   const std::string_view instruction = place->instruction;
   if (!instruction.starts_with("mma.") && !instruction.starts_with("ldmatrix.")) return;
   const int lane = std::countr_zero(missing);
-  block.find(me, cudaErrorLaunchFailure, place,
-             fmt::format("a matrix operation needs all 32 lanes of a warp, and lane {} {}", lane,
-                         (warp.exited >> lane & 1) != 0 ? "has returned" : "does not exist"));
+  block.fail_launch(me, cudaErrorLaunchFailure, place,
+                    fmt::format("a matrix operation needs all 32 lanes of a warp, but lane {} {}", lane,
+                                (warp.exited >> lane & 1) != 0 ? "has returned" : "does not exist"));
 }
 
 void order_lanes(Block& block, const Warp& warp, uint32_t number, uint32_t mask) {
@@ -52,7 +52,7 @@ void order_lanes(Block& block, const Warp& warp, uint32_t number, uint32_t mask)
   order.some(members, block.passed_on);
 }
 
-/// Who has arrived may go on; `running` is the lane that does already, if it is one of them.
+/// Wakes the lanes that have arrived, except `running`, which is already executing.
 void release(Block& block, const Warp& warp, uint32_t number, Collective& collective, uint32_t running) {
   const uint32_t members = collective.members[collective.turn] = collective.arrived;
   collective.arrived = 0;
@@ -70,12 +70,12 @@ Gathered gather(Thread& thread, uint32_t mask, uint64_t value, const SourceLine*
   Block& block = *thread.block;
   MachineThread& me = block.self(thread);
   Warp& warp = block.warps[me.warp];
-  mask &= warp.lanes;  // a full mask in a warp that the block does not fill
+  mask &= warp.lanes;  // allows a full mask in a partial warp
   Collective& collective = collective_of(warp, mask);
   if (collective.arrived == 0 || (mask >> me.lane & 1) == 0) {
     if ((mask >> me.lane & 1) == 0)
-      block.find(me, cudaErrorLaunchFailure, place,
-                 fmt::format("the mask 0x{:08x} of a warp operation leaves out the lane that executes it", mask));
+      block.fail_launch(me, cudaErrorLaunchFailure, place,
+                        fmt::format("the mask 0x{:08x} of a warp operation leaves out the lane that executes it", mask));
     check_all_lanes(block, warp, me, place);
     collective.turn ^= 1;
     collective.place = place;
@@ -115,7 +115,7 @@ Gathered exchange(Thread& thread, uint32_t mask, uint64_t value, const SourceLin
 uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_operand, uint32_t clamp, uint32_t mask, bool& in_range,
                  const SourceLine* place) {
   const Gathered gathered = gather(thread, mask, value, place);
-  // PTX ISA, shfl: `clamp` holds the clamp in bits 0-4 and in bits 8-12 the mask of the segment.
+  // PTX ISA, shfl: `clamp` holds the clamp value in bits 0-4 and the segment mask in bits 8-12.
   const auto lane = static_cast<int>(thread.lane), distance = static_cast<int>(lane_operand & 31);
   const int segment = static_cast<int>(clamp >> 8 & 31), most = (lane & segment) | (static_cast<int>(clamp & 31) & ~segment);
   int source = lane;
@@ -129,9 +129,9 @@ uint32_t shuffle(Thread& thread, Shuffle mode, uint32_t value, uint32_t lane_ope
   if (!in_range) source = lane;
   if ((gathered.members >> source & 1) == 0) {
     const bool is_named = (mask >> source & 1) != 0;
-    thread.block->find(thread.block->self(thread), cudaErrorLaunchFailure, place,
-                       fmt::format("a shuffle reads lane {}, which {}", source,
-                                   is_named ? "has returned or does not exist" : fmt::format("the mask 0x{:08x} leaves out", mask)));
+    thread.block->fail_launch(thread.block->self(thread), cudaErrorLaunchFailure, place,
+                              fmt::format("a shuffle reads lane {}, which {}", source,
+                                          is_named ? "has returned or does not exist" : fmt::format("the mask 0x{:08x} leaves out", mask)));
   }
   return static_cast<uint32_t>(gathered.values[source]);
 }

@@ -18,15 +18,15 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Between being told and being interrupted, and between that and the end of the process: processor time that a block which
-/// does call the machine will not spend without doing so.
+/// CPU time between flagging a block and signalling it, and again before exiting the process. A block that calls the emulator at all will
+/// do so within this time.
 double grace_seconds() { return std::min(1.0, settings().watchdog_s); }
 
 struct Entry {
   Block* block;
   pthread_t thread;
   clockid_t clock;
-  uint64_t run = 0;  // of the block that was seen running
+  uint64_t run = 0;  // run number of the block last seen
   double since = 0;  // on the thread's clock
   int warnings = 0;
 };
@@ -72,15 +72,15 @@ class Watchdog {
     const double limit = settings().watchdog_s + entry.warnings * grace_seconds();
     if (time - entry.since < limit) return;
     switch (entry.warnings++) {
-      case 0: entry.block->is_late = true; break;
-      case 1: pthread_kill(entry.thread, late_signal()); break;
+      case 0: entry.block->timed_out = true; break;
+      case 1: pthread_kill(entry.thread, timeout_signal()); break;
       default: give_up(*entry.block);
     }
   }
 
   [[noreturn]] static void give_up(const Block& block) {
     const std::string text =
-        report(*block.launch, block.index, *block.current, nullptr, "the block does not end, and cannot be interrupted");
+        report(*block.launch, block.index, *block.current, nullptr, "the block does not finish and cannot be interrupted");
     std::fputs(text.c_str(), stderr);
     std::_Exit(3);
   }
@@ -100,6 +100,6 @@ Watchdog& watchdog() {
 Watched::Watched(Block& block) : block_(block) { watchdog().add(block); }
 Watched::~Watched() { watchdog().remove(block_); }
 
-int late_signal() { return SIGURG; }
+int timeout_signal() { return SIGURG; }
 
 }  // namespace skewbench::cuda_on_cpu

@@ -1,4 +1,4 @@
-// Ends kernels that would run for ever: a thread that spins on what another block or thread will never do, a loop without end.
+// Stops kernels that never finish, such as infinite loops or spins on a flag that is never set.
 #pragma once
 
 #include <pthread.h>
@@ -9,9 +9,9 @@ namespace skewbench::cuda_on_cpu {
 
 struct Block;
 
-/// While it lives, the blocks that this OS thread runs in `block` are watched. A block that takes more processor time than the
-/// settings allow is told so (Block::is_late), which the machine notices at its next operation; if there is none, a signal
-/// interrupts it; if that does not help, the process ends. Every way says which kernel, block and thread it was.
+/// Watches the blocks that this OS thread runs in `block` for as long as this object exists. A block over its CPU time limit is flagged
+/// (Block::timed_out) and stops at its next emulator call. If it makes none, a signal interrupts it. If that fails, the process exits. Each
+/// path reports the kernel, block and thread.
 class Watched {
  public:
   explicit Watched(Block& block);
@@ -23,7 +23,7 @@ class Watched {
   Block& block_;
 };
 
-/// The signal that interrupts a block that calls nothing.
-int late_signal();
+/// The signal that interrupts a block that makes no emulator calls.
+int timeout_signal();
 
 }  // namespace skewbench::cuda_on_cpu

@@ -1,6 +1,6 @@
-// The stand-in CUDA runtime: what its files share. Programs include CUDA's own headers and link this instead of libcudart.
+// Common code of the replacement CUDA runtime. Programs include CUDA's own headers and link this instead of libcudart.
 //
-// It has the calls that the suite makes; a program with another one does not link.
+// Only the functions that the suite uses are implemented. Any other causes a link error.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -11,16 +11,16 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// First line of an entry point: one call at a time, and the error that every call returns at present.
+/// Guard at the start of each entry point. Serialises calls and checks for a persistent error.
 class Call {
  public:
   Call();
-  /// cudaSuccess, or why no call works: no device, an old driver, what an earlier kernel did.
-  cudaError_t refusal() const { return refusal_; }
+  /// Returns cudaSuccess, or the error that fails every call: no device, an old driver or an earlier kernel failure.
+  cudaError_t status() const { return status_; }
 
  private:
   std::lock_guard<std::recursive_mutex> lock_;
-  cudaError_t refusal_;
+  cudaError_t status_;
 };
 
 /// Remembers an error for cudaGetLastError and returns it.
@@ -30,6 +30,6 @@ cudaError_t finish(cudaError_t error);
 ///   cudaError_t cudaX(...) { ENTER_CALL(); ... return finish(error); }
 #define ENTER_CALL()                          \
   const ::skewbench::cuda_on_cpu::Call call_; \
-  if (call_.refusal() != cudaSuccess) return ::skewbench::cuda_on_cpu::finish(call_.refusal())
+  if (call_.status() != cudaSuccess) return ::skewbench::cuda_on_cpu::finish(call_.status())
 
 }  // namespace skewbench::cuda_on_cpu

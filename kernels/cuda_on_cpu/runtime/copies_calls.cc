@@ -1,6 +1,6 @@
-// Copies and fills. What CUDA's documentation ("API synchronization behavior") lets happen later happens later: a copy
-// between the device and page-locked memory, a copy on the device, a fill. From pageable memory the bytes are taken at once and
-// arrive later; to pageable memory, and in a blocking copy, the call returns when it is done.
+// Copies and fills. These are deferred wherever CUDA's documentation ("API synchronization behavior") allows: fills, copies on the device
+// and copies between the device and page-locked memory. A pageable source is read immediately and delivered later. Blocking copies and
+// copies to pageable memory complete before the call returns.
 #include <cstring>
 #include <map>
 #include <memory>
@@ -20,7 +20,7 @@ namespace {
 uint64_t address_of(const void* pointer) { return reinterpret_cast<uint64_t>(pointer); }
 bool is_on_device(const void* pointer) { return is_device_address(address_of(pointer)); }
 
-/// Where the host finds `pointer`, which may be device memory.
+/// Returns a host-accessible address for `pointer`, which may point to device memory.
 std::byte* reach(const void* pointer) {
   return is_on_device(pointer) ? host_view(address_of(pointer)) : reinterpret_cast<std::byte*>(address_of(pointer));
 }
@@ -48,8 +48,8 @@ cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind k
   ENTER_CALL();
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
   if (bytes == 0) return finish(cudaSuccess);
-  const cudaError_t refusal = check_copy(to, from, bytes, kind);
-  if (refusal != cudaSuccess) return finish(refusal);
+  const cudaError_t status = check_copy(to, from, bytes, kind);
+  if (status != cudaSuccess) return finish(status);
   OperationPointer operation;
   if (is_on_device(to) && is_pageable(from, bytes)) {
     const auto taken = std::make_shared<std::vector<std::byte>>(reach(from), reach(from) + bytes);
@@ -72,13 +72,13 @@ cudaError_t fill(void* to, int value, std::size_t bytes, cudaStream_t stream) {
   return finish(sticky_error());
 }
 
-// Variables by the address of the host's shadow, which nvcc's host code registers.
+// Variable names, keyed by the address of the host shadow variable that nvcc's code registers.
 std::map<const void*, std::string>& symbols() {
   static std::map<const void*, std::string> all;
   return all;
 }
 
-/// Device address of `offset` within a symbol that has `bytes` from there; null otherwise.
+/// Returns the device address of `offset` within a symbol, or null unless `bytes` fit there.
 void* within_symbol(const void* symbol, std::size_t offset, std::size_t bytes) {
   const auto name = symbols().find(symbol);
   const Variable* const variable = name == symbols().end() ? nullptr : find_variable(name->second);

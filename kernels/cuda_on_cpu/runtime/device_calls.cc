@@ -29,7 +29,7 @@ cudaError_t why_no_call_works() {
 
 }  // namespace
 
-Call::Call() : lock_(calls()), refusal_(why_no_call_works()) {}
+Call::Call() : lock_(calls()), status_(why_no_call_works()) {}
 
 cudaError_t finish(cudaError_t error) {
   if (error != cudaSuccess) last_error = error;
@@ -44,14 +44,14 @@ namespace {
 
 constexpr int kDriver = CUDART_VERSION;
 
-// As on an A100, where a program could depend on it.
+// Values match an A100 wherever a program could depend on them.
 struct DeviceAttribute {
   constexpr DeviceAttribute(cudaDeviceAttr a, int v) : attribute(a), value(v) {}
   constexpr DeviceAttribute(cudaDeviceAttr a, int v, int cudaDeviceProp::* member) : attribute(a), value(v), number(member) {}
   constexpr DeviceAttribute(cudaDeviceAttr a, int v, std::size_t cudaDeviceProp::* member) : attribute(a), value(v), bytes(member) {}
   cudaDeviceAttr attribute;
   int value;
-  int cudaDeviceProp::* number = nullptr;  // the property of the same meaning, if there is one
+  int cudaDeviceProp::* number = nullptr;  // the corresponding property, if any
   std::size_t cudaDeviceProp::* bytes = nullptr;
 };
 constexpr DeviceAttribute kAttributes[] = {
@@ -103,7 +103,7 @@ cudaDeviceProp all_properties() {
   cudaDeviceProp p;
   std::memset(&p, 0, sizeof p);
   std::snprintf(p.name, sizeof p.name, "CUDA on the CPU (translated PTX, no GPU)");
-  const pid_t owner = settings().shared_device ? 0 : getpid();  // NCCL, among others, tells devices apart by it
+  const pid_t owner = settings().shared_device ? 0 : getpid();  // NCCL and others identify devices by UUID
   std::memcpy(p.uuid.bytes, &owner, sizeof owner);
   p.totalGlobalMem = device_bytes_total();
   for (const DeviceAttribute& known : kAttributes) {

@@ -25,7 +25,7 @@ namespace {
 
 constexpr uint64_t kPage = 4096;
 constexpr uint64_t kAlignment = 256;
-constexpr uint64_t kGap = 1024;  // no array's overrun by a row of small size hits the next one
+constexpr uint64_t kGap = 1024;  // keeps a small overrun from reaching the next allocation
 
 [[noreturn]] void no_memory(const char* call) {
   std::fprintf(stderr, "CUDA on the CPU: device memory cannot be set up: %s: %s\n", call, std::strerror(errno));
@@ -35,7 +35,7 @@ constexpr uint64_t kGap = 1024;  // no array's overrun by a row of small size hi
 class DeviceMemory {
  public:
   DeviceMemory() {
-    // Freed addresses are not used again soon, so there are more of them than bytes.
+    // Freed addresses are not reused soon, so the address range is larger than the memory.
     reach_ = std::min(kDeviceWindow / 2, (4 * settings().memory_bytes + kPage - 1) / kPage * kPage + (uint64_t{1} << 30));
     constexpr int kReserve = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
     void* const window = mmap(nullptr, kDeviceWindow, PROT_NONE, kReserve, -1, 0);
@@ -74,7 +74,7 @@ class DeviceMemory {
     allocations_.erase(found);
     used_ -= gone.bytes;
     freed_.push_back(gone);
-    // Whole pages go back to the system.
+    // Return whole pages to the system.
     const uint64_t begin = (gone.begin + kPage - 1) / kPage * kPage, end = gone.end() / kPage * kPage;
     drop_global_cells(gone);
     if (end > begin) madvise(host_view(begin), end - begin, MADV_DONTNEED);
@@ -96,9 +96,10 @@ class DeviceMemory {
     const auto after = allocations_.upper_bound(address);
     const uint64_t behind = before != nullptr ? address - before->end() : UINT64_MAX;
     const uint64_t ahead = after != allocations_.end() ? after->first - address : UINT64_MAX;
-    if (behind <= ahead && behind < UINT64_MAX) return fmt::format("{} bytes behind an allocation of {} bytes", behind, before->bytes);
+    if (behind <= ahead && behind < UINT64_MAX)
+      return fmt::format("{} bytes past the end of an allocation of {} bytes", behind, before->bytes);
     if (ahead < UINT64_MAX) return fmt::format("{} bytes before an allocation of {} bytes", ahead, after->second.bytes);
-    return "in no allocation";
+    return "outside any allocation";
   }
 
   uint64_t used() const { return used_; }
@@ -134,12 +135,12 @@ class DeviceMemory {
 
   uint64_t reach_ = 0, used_ = 0;
   std::map<uint64_t, Allocation> allocations_;
-  std::deque<Allocation> freed_;  // oldest first; not yet used again
+  std::deque<Allocation> freed_;  // oldest first; not yet reused
   Ranges free_;
 };
 
 DeviceMemory& memory() {
-  static DeviceMemory& all = *new DeviceMemory;  // static objects of other files hold device memory to the very end
+  static DeviceMemory& all = *new DeviceMemory;  // never destroyed: other static objects may hold device memory
   return all;
 }
 

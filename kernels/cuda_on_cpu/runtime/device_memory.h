@@ -1,5 +1,5 @@
-// Device memory: what cudaMalloc hands out. Its addresses are reserved without access, so a host that touches one of them
-// crashes, as it would with a GPU; the bytes lie device_offset further on (thread.h).
+// Device memory for cudaMalloc. Its addresses are mapped without access rights, so host code that touches them crashes, as with a GPU. The
+// data is stored at address + device_offset (thread.h).
 #pragma once
 
 #include <cstddef>
@@ -10,19 +10,19 @@ namespace skewbench::cuda_on_cpu {
 
 struct Allocation {
   uint64_t begin = 0, bytes = 0;
-  bool is_variable = false;  ///< of a kernel: lives as long as the program
+  bool is_variable = false;  ///< a device variable, which is never freed
   uint64_t end() const { return begin + bytes; }
 };
 
-/// 256-byte aligned, at least kGap bytes away from every other one, every byte 0xFF; 0 if there is not enough.
+/// Allocates 256-byte aligned memory filled with 0xFF, at least kGap bytes from other allocations. Returns 0 if out of memory.
 uint64_t allocate_device(uint64_t bytes, bool is_variable = false);
-/// False if no allocation begins there that may be released.
+/// Returns false unless a releasable allocation starts at `address`.
 bool release_device(uint64_t address);
 
-/// The allocation that `address` lies in, or null.
+/// Returns the allocation that contains `address`, or null.
 const Allocation* find_allocation(uint64_t address);
 
-/// For reports: "16 bytes behind an allocation of 1024 bytes at 0x..."
+/// For reports: "16 bytes past the end of an allocation of 1024 bytes at 0x..."
 std::string describe_address(uint64_t address);
 
 bool is_device_address(uint64_t address);
@@ -33,14 +33,14 @@ uint64_t device_bytes_total();
 /// Addresses [device_base, device_base + device_reach()) may be handed out.
 uint64_t device_reach();
 
-// Page-locked host memory: what asynchronous copies need to be asynchronous.
+// Page-locked host memory, which copies need in order to be asynchronous.
 
-/// Null if there is not enough.
+/// Returns null if out of memory.
 void* allocate_pinned(uint64_t bytes);
-/// False if nothing begins there.
+/// Returns false unless an allocation starts at `pointer`.
 bool release_pinned(void* pointer);
 
-/// Whether all of it is page-locked.
+/// Whether the whole range is page-locked.
 bool is_pinned(const void* pointer, uint64_t bytes);
 
 }  // namespace skewbench::cuda_on_cpu

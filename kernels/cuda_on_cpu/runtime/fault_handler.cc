@@ -16,31 +16,31 @@ namespace {
 
 struct sigaction before_us;
 
-std::string what_a_kernel_did(const Block& block, uint64_t address) {
+std::string describe_fault(const Block& block, uint64_t address) {
   if (block.current->fibre->has_guard_at(reinterpret_cast<const void*>(address)))
-    return "the thread has used up its stack: local memory and calls may take 512 KiB";
+    return "stack overflow: local memory and calls are limited to 512 KiB";
   if (address - (device_base + device_offset) < kDeviceWindow)
-    return fmt::format("an access of global memory at 0x{:x}, {}", address - device_offset, describe_address(address - device_offset));
+    return fmt::format("an access to global memory at 0x{:x}, {}", address - device_offset, describe_address(address - device_offset));
   if (address - reinterpret_cast<uint64_t>(block.shared) < kSharedWindow)
-    return fmt::format("an access of shared memory at offset {}", address - reinterpret_cast<uint64_t>(block.shared));
-  return fmt::format("an access of 0x{:x}", address);
+    return fmt::format("an access to shared memory at offset {}", address - reinterpret_cast<uint64_t>(block.shared));
+  return fmt::format("an access to 0x{:x}", address);
 }
 
-// Leaves the handler by a switch of contexts. Translated code holds no lock and is in no allocation, so the machine may go on.
+// Leaves the handler by a context switch. This is safe because translated code holds no lock and does not allocate.
 void on_fault(int signal, siginfo_t* info, void*) {
   const auto address = reinterpret_cast<uint64_t>(info->si_addr);
   Block* const block = running_block();
   if (block != nullptr && block->is_in_fibre)
-    block->find(*block->current, cudaErrorIllegalAddress, nullptr, what_a_kernel_did(*block, address));
+    block->fail_launch(*block->current, cudaErrorIllegalAddress, nullptr, describe_fault(*block, address));
   if (is_device_address(address))
     std::fprintf(stderr, "CUDA on the CPU: host code touches device memory at 0x%llx, %s; only kernels and cudaMemcpy may\n",
                  static_cast<unsigned long long>(address), describe_address(address).c_str());
-  sigaction(signal, &before_us, nullptr);  // the same instruction faults once more, for whoever was responsible before
+  sigaction(signal, &before_us, nullptr);  // the instruction faults again and reaches the previous handler
 }
 
 void on_late(int, siginfo_t*, void*) {
   Block* const block = running_block();
-  if (block != nullptr && block->is_in_fibre && block->is_late) block->stop_late(*block->current, nullptr);
+  if (block != nullptr && block->is_in_fibre && block->timed_out) block->stop_on_timeout(*block->current, nullptr);
 }
 
 void handle(int signal, void (*handler)(int, siginfo_t*, void*), struct sigaction* before) {
@@ -57,7 +57,7 @@ void install_fault_handler() {
   static std::once_flag once;
   std::call_once(once, [] {
     handle(SIGSEGV, on_fault, &before_us);
-    handle(late_signal(), on_late, nullptr);
+    handle(timeout_signal(), on_late, nullptr);
   });
 }
 

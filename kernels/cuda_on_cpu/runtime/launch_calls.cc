@@ -1,4 +1,4 @@
-// Launches: what nvcc's host code calls for kernel<<<...>>>(...), and cudaLaunchKernel.
+// Kernel launches: cudaLaunchKernel and the calls that nvcc generates for kernel<<<...>>>(...).
 #include <algorithm>
 #include <cstdio>
 #include <cstring>
@@ -22,7 +22,7 @@ struct Function {
   uint32_t opted_in_shared = 0;  // cudaFuncAttributeMaxDynamicSharedMemorySize
 };
 
-// By address of the function that nvcc puts on the host for a kernel, and that <<<>>> calls; filled by constructors of its objects.
+// Kernels keyed by the address of their host stub. Filled by the static constructors in nvcc's objects.
 std::map<const void*, Function>& functions() {
   static std::map<const void*, Function> all;
   return all;
@@ -33,9 +33,9 @@ struct Configuration {
   std::size_t shared;
   cudaStream_t stream;
 };
-thread_local std::vector<Configuration> pushed;  // by <<<>>>, for the host function that it calls next
+thread_local std::vector<Configuration> pushed;  // pushed by <<<>>> for the host stub that it calls next
 
-/// The translated kernel of a host function or of a cudaKernel_t; null if there is none, after saying so.
+/// Returns the translated kernel for a host stub or cudaKernel_t. Prints a message and returns null if there is none.
 const Kernel* kernel_of(const void* function) {
   const auto found = functions().find(function);
   if (found == functions().end()) return nullptr;
@@ -70,8 +70,8 @@ cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** argum
   ENTER_CALL();
   const Kernel* const kernel = kernel_of(host_function);
   if (kernel == nullptr) return finish(cudaErrorInvalidDeviceFunction);
-  const cudaError_t refusal = check(*kernel, functions()[host_function], grid, block, shared);
-  if (refusal != cudaSuccess) return finish(refusal);
+  const cudaError_t status = check(*kernel, functions()[host_function], grid, block, shared);
+  if (status != cudaSuccess) return finish(status);
   const auto queued = std::make_shared<QueuedLaunch>();
   for (uint32_t i = 0; i < kernel->parameter_count; ++i) {
     const Parameter& parameter = kernel->parameters[i];
@@ -103,7 +103,7 @@ using namespace skewbench::cuda_on_cpu;
 extern "C" {
 
 void** __cudaRegisterFatBinary(void*) {
-  static void* module = nullptr;  // nobody looks into it
+  static void* module = nullptr;  // an opaque handle
   return &module;
 }
 void __cudaRegisterFatBinaryEnd(void**) {}

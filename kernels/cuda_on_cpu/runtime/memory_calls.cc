@@ -1,4 +1,4 @@
-// Memory: on the device and page-locked.
+// Allocation of device and page-locked memory.
 #include "kernels/cuda_on_cpu/runtime/calls.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
@@ -50,7 +50,7 @@ cudaError_t cudaFreeHost(void* pointer) {
   return finish(release_pinned(pointer) ? cudaSuccess : cudaErrorInvalidValue);
 }
 
-// Offered by every GPU, but not here: the host cannot touch device memory.
+// Not supported, because the host cannot access device memory here.
 cudaError_t cudaMallocManaged(void**, std::size_t, unsigned) {
   ENTER_CALL();
   return finish(cudaErrorNotSupported);

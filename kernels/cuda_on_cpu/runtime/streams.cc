@@ -18,13 +18,13 @@ struct CUstream_st {
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-// A GPU's queues are finite, too: beyond so many operations a call first carries out the older ones.
-constexpr std::size_t kMostQueued = 1 << 16;
+// Queues are finite, as on a GPU. Beyond this limit, a call first executes older operations.
+constexpr std::size_t kMaxQueued = 1 << 16;
 
 struct Streams {
   CUstream_st default_stream;
   std::set<CUstream_st*> created;
-  std::map<uint64_t, OperationPointer> queued;  // of all streams, by number
+  std::map<uint64_t, OperationPointer> queued;  // across all streams, by number
   uint64_t operations = 0;
   uint64_t random = 1;
 };
@@ -52,7 +52,7 @@ void carry_out(const OperationPointer& operation) {
   all().queued.erase(operation->number);
 }
 
-/// The last operations that an operation added to `stream` now must come after.
+/// Returns the direct dependencies of the next operation on `stream`.
 std::vector<OperationPointer> before(const CUstream_st& stream) {
   std::vector<OperationPointer> result;
   const auto add = [&](const CUstream_st& other) {
@@ -68,7 +68,7 @@ std::vector<OperationPointer> before(const CUstream_st& stream) {
   return result;
 }
 
-/// What must be done for these operations, and they.
+/// Returns these operations and their transitive dependencies.
 std::vector<OperationPointer> needed_for(std::vector<OperationPointer> waiting) {
   std::vector<OperationPointer> needed;
   std::unordered_set<const Operation*> seen;
@@ -82,7 +82,7 @@ std::vector<OperationPointer> needed_for(std::vector<OperationPointer> waiting) 
   return needed;
 }
 
-/// Takes from `ready` what goes first among operations that nothing orders.
+/// Removes and returns the next of the mutually unordered operations in `ready`.
 OperationPointer choose(std::vector<OperationPointer>& ready) {
   const auto by_number = [](const OperationPointer& a, const OperationPointer& b) { return a->number < b->number; };
   auto chosen = std::min_element(ready.begin(), ready.end(), by_number);
@@ -97,7 +97,7 @@ OperationPointer choose(std::vector<OperationPointer>& ready) {
   return result;
 }
 
-/// Carries out at most `most` of them and of what they need, in an order that is allowed.
+/// Executes up to `most` of these operations and their dependencies, in a valid order.
 void run(std::vector<OperationPointer> operations, std::size_t most = SIZE_MAX) {
   const std::vector<OperationPointer> needed = needed_for(std::move(operations));
   std::unordered_map<const Operation*, std::vector<OperationPointer>> next;
@@ -120,7 +120,7 @@ void run(std::vector<OperationPointer> operations, std::size_t most = SIZE_MAX) 
   }
 }
 
-/// What a wait for the stream waits for; for the default stream, every stream that waits for it as well.
+/// Returns the operations that synchronising the stream waits for. The default stream includes all blocking streams.
 std::vector<OperationPointer> everything_of(cudaStream_t handle) {
   const CUstream_st& stream = find(handle);
   if (&stream == &all().default_stream) return before(stream);
@@ -141,7 +141,7 @@ void destroy_stream(cudaStream_t stream) {
 }
 
 OperationPointer enqueue(cudaStream_t handle, std::function<void()> work, OperationPointer also_after) {
-  if (all().queued.size() >= kMostQueued) synchronise_all();
+  if (all().queued.size() >= kMaxQueued) synchronise_all();
   CUstream_st& stream = find(handle);
   const auto operation = std::make_shared<Operation>();
   operation->number = ++all().operations;

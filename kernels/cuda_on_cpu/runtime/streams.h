@@ -1,9 +1,8 @@
-// Streams and events: work that is done as late as the program allows.
+// Streams and events. Work executes as late as the program allows.
 //
-// An operation is queued with the ones that must be done before it: the one before it in its stream, those of the default
-// stream's rules, the events that its stream waits for. It is carried out when the program waits for it, or for something
-// that must come after it; so a program that forgets to wait finds old data. SKEWBENCH_CUDA_STREAMS=eager does everything at
-// once.
+// An operation is queued with its dependencies: its predecessor in the stream, those implied by the default stream, and the events that its
+// stream waits for. It executes when the program waits for it or for a dependent operation, so a missing wait shows up as stale data.
+// SKEWBENCH_CUDA_STREAMS=eager executes everything immediately.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -21,25 +20,25 @@ using OperationPointer = std::shared_ptr<Operation>;
 struct Operation {
   uint64_t number = 0;  ///< in the order of the program's calls
   std::function<void()> work;
-  std::vector<OperationPointer> after;  ///< that must be done before it
+  std::vector<OperationPointer> after;  ///< dependencies
   bool is_done = false;
-  std::chrono::steady_clock::time_point when;  ///< it was done
+  std::chrono::steady_clock::time_point when;  ///< completion time
 };
 
-/// False for a handle that no stream has. The null stream and CUDA's constants for default streams are streams.
+/// Whether the handle is valid. The null stream and CUDA's default-stream constants are.
 bool is_stream(cudaStream_t stream);
 cudaStream_t create_stream(bool waits_for_default_stream);
-void destroy_stream(cudaStream_t stream);  ///< what it was given is still done
+void destroy_stream(cudaStream_t stream);  ///< queued work still executes
 
 /// Adds work, which may touch device memory and must not call the runtime. `also_after` may be null.
 OperationPointer enqueue(cudaStream_t stream, std::function<void()> work, OperationPointer also_after = nullptr);
 
-/// Carries out what must come before `operation`, and it.
+/// Executes `operation` and its dependencies.
 void finish_operation(const OperationPointer& operation);
 void synchronise(cudaStream_t stream);
 void synchronise_all();
 
-/// Whether it is done; if not, does one more of the operations that it waits for, so that asking again and again ends.
+/// Whether the operation is done. If not, executes one pending operation, so a polling loop terminates.
 bool is_finished(const OperationPointer& operation);
 bool is_idle(cudaStream_t stream);
 

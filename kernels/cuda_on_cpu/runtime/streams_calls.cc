@@ -1,4 +1,4 @@
-// Streams and events, as the runtime's functions.
+// Runtime API for streams and events.
 #include <set>
 
 #include "kernels/cuda_on_cpu/machine/findings.h"
@@ -8,7 +8,7 @@
 using namespace skewbench::cuda_on_cpu;
 
 struct CUevent_st {
-  OperationPointer recorded{};  // the last time; null: never
+  OperationPointer recorded{};  // the latest recording, or null
 };
 
 namespace {
@@ -50,7 +50,7 @@ cudaError_t cudaStreamSynchronize(cudaStream_t stream) {
 cudaError_t cudaStreamQuery(cudaStream_t stream) {
   ENTER_CALL();
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
-  if (!is_idle(stream)) return cudaErrorNotReady;  // no error to remember
+  if (!is_idle(stream)) return cudaErrorNotReady;  // not stored as the last error
   return finish(sticky_error());
 }
 

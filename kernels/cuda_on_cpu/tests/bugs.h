@@ -1,4 +1,4 @@
-// Test kernels that have exactly one bug each, and twins without it; bugs_cuda_test.cc runs them in every thread order.
+// Test kernels with exactly one bug each, and their correct twins. bugs_cuda_test.cc runs them in every thread order.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -7,21 +7,21 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// What a case may use: device memory, and the launches are asynchronous.
+/// Device memory available to a test case. Launches are asynchronous.
 struct BugData {
   static constexpr int kFloats = 4096;
-  float* floats;  ///< kFloats of them, element i is i
+  float* floats;  ///< kFloats elements; element i is i
 };
 
 struct BugCase {
   const char* name;
-  const char* says[4];  ///< parts of the finding's text; null where there are fewer
-  cudaError_t error;    ///< that the next wait returns
+  const char* says[4];  ///< expected substrings of the finding; unused entries are null
+  cudaError_t error;    ///< expected from the next synchronisation
   void (*buggy)(const BugData& data);
   void (*right)(const BugData& data);
 };
 
-/// Those of the program, filled by static objects.
+/// All cases, registered by static objects.
 inline std::vector<BugCase>& bug_cases() {
   static std::vector<BugCase> all;
   return all;
@@ -36,7 +36,7 @@ template <void (*kernel)(float*), int blocks, int threads>
 void start(const BugData& data) {
   kernel<<<blocks, threads>>>(data.floats);
 }
-/// A kernel that has a bug if kBug is true: BUG(name, blocks, threads, error, "what the finding must say", ...) { ... data ... }
+/// Defines a kernel that has a bug if kBug is true: BUG(name, blocks, threads, error, "expected text", ...) { ... data ... }
 #define BUG(name, blocks, threads, error, ...)                                                                                             \
   template <bool kBug>                                                                                                                     \
   __global__ void name(float* data);                                                                                                       \
@@ -44,7 +44,7 @@ void start(const BugData& data) {
   template <bool kBug>                                                                                                                     \
   __global__ void name(float* data)
 
-/// Zeros, so that a read too early is a race, and not a read of what nobody has written.
+/// Zeroes an array, so a premature read is reported as a race rather than as uninitialised.
 template <class T, int size>
 __device__ void clear(T (&shared)[size]) {
   for (unsigned i = threadIdx.x; i < size; i += blockDim.x) shared[i] = T{};
@@ -54,11 +54,10 @@ inline __device__ void sync(int barrier, int threads) { asm volatile("bar.sync %
 inline __device__ void arrive(int barrier, int threads) { asm volatile("bar.arrive %0, %1;" ::"r"(barrier), "r"(threads) : "memory"); }
 #endif
 
-/// A correct kernel with so many bytes of dynamic shared memory, after asking for them or not. What the launch returned.
-cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool is_asked_for);
+/// Launches a correct kernel with `bytes` of dynamic shared memory, with or without opting in. Returns the launch status.
+cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool opts_in);
 
-/// Every lane of the last warp gives its collectives the full mask: 8 lanes exist in a block of 40 threads, or have not returned in one of
-/// 64.
+/// Runs full-mask collectives in a warp with 8 active lanes. The rest do not exist (40 threads) or have returned (64 threads).
 void start_partial_warp(const BugData& data, int threads);
 
 }  // namespace skewbench::cuda_on_cpu

@@ -1,4 +1,4 @@
-// Each buggy kernel must be caught in every thread order, with the sentence and the error; its twin must pass.
+// Each buggy kernel must give the expected message and error in every thread order. Its correct twin must pass.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ class BugCases : public ::testing::TestWithParam<BugCase> {
     print_findings(true);
   }
 
-  /// Launches on data as the cases expect it. What the wait returned is in error_, what is in the data then in `out`.
+  /// Initialises the data and launches. Stores the synchronisation status in error_ and the resulting data in `out`.
   std::vector<Finding> run(void (*start)(const BugData&), std::vector<float>* out = nullptr) {
     std::vector<float> values(BugData::kFloats);
     for (std::size_t i = 0; i < values.size(); ++i) values[i] = static_cast<float>(i);
@@ -83,7 +83,7 @@ TEST_P(BugCases, TwinsPass) { expect_passed(GetParam()); }
 std::string name_of_case(const ::testing::TestParamInfo<BugCase>& info) { return info.param.name; }
 INSTANTIATE_TEST_SUITE_P(All, BugCases, ::testing::ValuesIn(bug_cases()), name_of_case);
 
-// There is no checked access at which the machine could notice an endless kernel, so a signal must.
+// Without checks, an endless kernel never calls the emulator, so a signal must stop it.
 TEST_F(BugCases, EndlessKernelsAreStoppedWithoutChecks) {
   for (const BugCase& bug : bug_cases()) {
     if (!is_endless(bug)) continue;
@@ -93,12 +93,12 @@ TEST_F(BugCases, EndlessKernelsAreStoppedWithoutChecks) {
     const std::vector<Finding> findings = run(bug.buggy);
     set_checks(true);
     ASSERT_EQ(findings.size(), 1u);
-    EXPECT_TRUE(contains(findings[0].text, "seconds of processor time and has not ended")) << findings[0].text;
+    EXPECT_TRUE(contains(findings[0].text, "seconds of CPU time without finishing")) << findings[0].text;
     EXPECT_EQ(error_, cudaErrorLaunchTimeout);
   }
 }
 
-TEST_F(BugCases, LanesThatDoNotExistOrHaveReturnedAreNoMembers) {
+TEST_F(BugCases, MissingAndReturnedLanesAreNotMembers) {
   for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(::testing::Message() << kOrders[round / 2] << (round % 2 == 0 ? ", 8 lanes exist" : ", 24 lanes return"));
     set_order(kOrders[round / 2]);

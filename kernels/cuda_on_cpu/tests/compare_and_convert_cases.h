@@ -1,7 +1,7 @@
-// Cases of instructions.h: comparisons, selections, conversions, moves.
+// Cases for instructions.h: comparisons, selections, conversions, moves.
 // clang-format off
 
-// X(name, what it is): on integers, and on floats, where a NaN is neither less, equal nor greater
+// X(type, name, formula) for integers and floats. A NaN is neither less, equal nor greater.
 #define ORDERS(X, T) X(T, "eq", a == b) X(T, "ne", a != b) X(T, "lt", a < b) X(T, "le", a <= b) X(T, "gt", a > b) X(T, "ge", a >= b)
 #define UNSIGNED_ORDERS(X, T) X(T, "lo", a < b) X(T, "ls", a <= b) X(T, "hi", a > b) X(T, "hs", a >= b)
 #define NANS (std::isnan(reference::real(a)) || std::isnan(reference::real(b)))
@@ -14,7 +14,7 @@
   X(T, "leu", NANS || !MORE) X(T, "gtu", NANS || MORE) X(T, "geu", NANS || !LESS)                  \
   X(T, "num", !NANS) X(T, "nan", NANS)
 
-// setp alone, into one and into two predicates, joined with a third one
+// setp with one or two destinations, alone or combined with a third predicate
 #define SETP(T, op, e)                                          \
   TEST2(T, "setp." op "." #T, e)                                \
   PAIR_TEST2(T, "setp." op "." #T, (e), !(e))                   \
@@ -71,7 +71,7 @@ CHOICES(f64)
 #define EIGHT(X, S) X(u8, S) X(u16, S) X(u32, S) X(u64, S) X(s8, S) X(s16, S) X(s32, S) X(s64, S)
 #define FROM_EIGHT(X, D) X(D, u8) X(D, u16) X(D, u32) X(D, u64) X(D, s8) X(D, s16) X(D, s32) X(D, s64)
 
-// Integers. PTX asks for no conversion of a type to itself, but allows it.
+// Integers. PTX allows converting a type to itself.
 #define INTEGERS(D, S) CASE1(D, S, "cvt." #D "." #S, reference::low_bits<D>(a))
 EIGHT(INTEGERS, u8) EIGHT(INTEGERS, u16) EIGHT(INTEGERS, u32) EIGHT(INTEGERS, u64)
 EIGHT(INTEGERS, s8) EIGHT(INTEGERS, s16) EIGHT(INTEGERS, s32) EIGHT(INTEGERS, s64)
@@ -83,7 +83,7 @@ CLAMPED(s8, u8) CLAMPED(s8, u16) CLAMPED(s8, u32) CLAMPED(s8, u64) CLAMPED(s16, 
 CLAMPED(s32, u32) CLAMPED(s32, u64) CLAMPED(s64, u64)
 CLAMPED(s8, s16) CLAMPED(s8, s32) CLAMPED(s8, s64) CLAMPED(s16, s32) CLAMPED(s16, s64) CLAMPED(s32, s64)
 
-// To integers. I: the rounding as <cmath> has it; all of f16, f32 and f64 fit into f64.
+// To integers. I is the <cmath> rounding function. f16, f32 and f64 all fit into f64.
 #define ROUNDINGS(X, D, S) X(D, S, "rni", std::nearbyint) X(D, S, "rzi", std::trunc) X(D, S, "rmi", std::floor) X(D, S, "rpi", std::ceil)
 #define TO_INTEGER(D, S, text, I)                                                                \
   CASE1(D, S, "cvt." text "." #D "." #S, reference::integer_of<D>(I(reference::real(a)), #S))    \

@@ -1,5 +1,5 @@
-// Branches, tables, calls, parameters of all types, addresses, variables, fences, printf, assert and trap: plain CUDA where nvcc is known
-// to make the wanted instruction of it (a test sees what came out), inline assembly elsewhere.
+// Test kernels for branches, jump tables, calls, parameters, addresses, variables, fences, printf, assert and trap. They use plain CUDA
+// where nvcc generates the intended instruction (a test verifies this) and inline assembly elsewhere.
 #include <cassert>
 #include <cstdio>
 
@@ -30,7 +30,7 @@ __global__ void variables(int64_t which, uint64_t* out) {
 
 // --- branches and calls ---------------------------------------------------------------------------------------------------
 
-/// A switch that nvcc makes a table of.
+/// A switch that nvcc compiles to a jump table.
 __global__ void table_of_branches(const int32_t* inputs, uint64_t* __restrict__ outputs) {
   int32_t value = inputs[threadIdx.x], result = 0;
   switch (value) {
@@ -46,7 +46,7 @@ __global__ void table_of_branches(const int32_t* inputs, uint64_t* __restrict__ 
   outputs[threadIdx.x] = static_cast<uint64_t>(result);
 }
 
-/// Called by inline assembly under this very name.
+/// Called by name from inline assembly.
 extern "C" __device__ __noinline__ int32_t ptx_control_cases_thrice(int32_t value) { return 3 * value; }
 
 __global__ void calls(const int32_t* inputs, uint64_t* __restrict__ outputs) {
@@ -112,10 +112,10 @@ __global__ void parameters(Mixed m, int8_t a, uint16_t b, bool c, float d, doubl
   put_mixed(out + 14, m);
   out[28] = static_cast<uint64_t>(a), out[29] = b, out[30] = c, out[31] = __float_as_uint(d),
   out[32] = static_cast<uint64_t>(__double_as_longlong(e));
-  out[33] = static_cast<uint64_t>(int64_t{f}), out[34] = static_cast<uint64_t>(int64_t{g});  // widened while they are loaded
+  out[33] = static_cast<uint64_t>(int64_t{f}), out[34] = static_cast<uint64_t>(int64_t{g});  // widened on load
 }
 
-/// The parameter's address is taken, so it is read through a generic one.
+/// The parameter's address is taken, so it is read through a generic pointer.
 __global__ void grid_constant(const __grid_constant__ Mixed m, int64_t which, uint64_t* out) {
   const auto* const words = reinterpret_cast<const uint32_t*>(&m);
   const uint32_t* volatile hidden = words;
@@ -128,7 +128,7 @@ __global__ void recursion(const int32_t* inputs, uint64_t* out) {
   out[threadIdx.x] = static_cast<uint64_t>(fibonacci(inputs[threadIdx.x]));
 }
 
-/// A function without result leaves its work in memory; local arrays are indexed at run time.
+/// Covers a void function that writes to memory, and local arrays indexed at run time.
 __device__ __noinline__ void sort_ascending(int32_t* values, int32_t count) {
   for (int32_t i = 1; i < count; ++i)
     for (int32_t j = i; j > 0 && values[j - 1] > values[j]; --j) {
@@ -180,7 +180,7 @@ __device__ void put_spaces(uint64_t*& out, const void* generic) {
 
 extern __shared__ int32_t dynamic_words[];
 
-/// Every space's address to generic and back; what is written through one is read through the other.
+/// Converts addresses of every space to generic and back. Writes through one form and reads through the other.
 __global__ void addresses(int32_t* global, uint64_t* out) {
   __shared__ int32_t shared;
   int32_t local;
@@ -200,7 +200,7 @@ __global__ void addresses(int32_t* global, uint64_t* out) {
   *out++ = __float_as_uint(*reinterpret_cast<const float*>(generic));
 }
 
-/// Fences, hints and clocks compute nothing; the clocks go on.
+/// Fences and hints have no visible effect. Clocks advance.
 __global__ void fences(uint64_t* out) {
   uint32_t low[3];
   uint64_t before, after, time;

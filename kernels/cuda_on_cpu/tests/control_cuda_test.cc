@@ -1,4 +1,4 @@
-// Branches, calls, parameters, variables, addresses and fences: what each kernel of control.cu must put out.
+// Checks the output of each kernel in control.cu: branches, calls, parameters, variables, addresses and fences.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -16,19 +16,19 @@ namespace {
 constexpr size_t kThreads = kControlThreads;
 using Integers = std::vector<int32_t>;
 
-/// Signed numbers fill a word with their sign.
+/// Sign-extends to 64 bits.
 Bits word(int64_t value) { return static_cast<Bits>(value); }
 Bits word(int32_t value) { return word(int64_t{value}); }
 Bits word(float value) { return reference::pattern(value); }
 Bits word(double value) { return to_bits(value); }
 
-/// The one finding of a launch that must fail.
+/// Returns the single finding of a launch that must fail.
 template <class Run>
 std::string finding(Run run) {
   print_findings(false);
   run();
   EXPECT_NE(cudaDeviceSynchronize(), cudaSuccess);
-  static_cast<void>(cudaGetLastError());  // so that the next launch does not find it
+  static_cast<void>(cudaGetLastError());  // clear it for the next launch
   print_findings(true);
   const std::vector<Finding> findings = take_findings();
   EXPECT_EQ(findings.size(), 1u);
@@ -36,43 +36,43 @@ std::string finding(Run run) {
 }
 
 TEST(Control, VariablesHaveTheirInitialValues) {
-  const std::vector<Bits> first = put_out(7, [](Bits* out) { launch(variables, 1, 1, 0, 0, out); });
+  const std::vector<Bits> first = output_of(7, [](Bits* out) { launch(variables, 1, 1, 0, 0, out); });
   // counters[0] += 5 through a pointer; counters[1] = counters[2] through another one
   const Bits coefficients = Bits{reference::pattern(-2.25f) + reference::pattern(3e8f)};
   EXPECT_EQ(first, (std::vector<Bits>{15, 30, coefficients, 1 + 256 + 65535, 0, word(-0.1), 1}));
 }
 
-TEST(Control, TablesOfBranches) {
+TEST(Control, JumpTables) {
   const Integers values{0, 1, 2, 3, 4, 5, 6, -9, 70, 81, 92, 103, 114, 125, 136};
   const Device<int32_t> inputs(values);
-  const auto out = put_out(kThreads, [&](Bits* to) { launch(table_of_branches, 1, kThreads, 0, inputs.get(), to); });
+  const auto out = output_of(kThreads, [&](Bits* to) { launch(table_of_branches, 1, kThreads, 0, inputs.get(), to); });
   const Integers wanted{values[1] + 3, values[3] * 5, values[5] - 7, values[7] / 3, values[9] ^ 9, values[11] | 8, values[13] & 6, -1};
   for (size_t i = 0; i < kThreads; ++i) EXPECT_EQ(out[i], word(wanted[i])) << i;
 }
 
 TEST(Control, IndexedBranches) {
   const Device<uint32_t> inputs({0, 1, 2, 2, 1, 0, 1, 2});
-  const auto out = put_out(kThreads, [&](Bits* to) { launch(indexed_branches, 1, kThreads, 0, inputs.get(), to); });
+  const auto out = output_of(kThreads, [&](Bits* to) { launch(indexed_branches, 1, kThreads, 0, inputs.get(), to); });
   EXPECT_EQ(out, (std::vector<Bits>{100, 200, 300, 300, 200, 100, 200, 300}));
 }
 
-TEST(Control, AnIndexBehindTheTableStopsTheLaunch) {
+TEST(Control, AnOutOfRangeIndexStopsTheLaunch) {
   const Device<uint32_t> inputs({0, 1, 2, 3, 1, 0, 1, 2});
   const Device<Bits> outputs{std::vector<Bits>(kThreads)};
   const std::string text = finding([&] { launch(indexed_branches, 1, kThreads, 0, inputs.get(), outputs.get()); });
-  EXPECT_NE(text.find("a branch out of its table"), std::string::npos) << text;
+  EXPECT_NE(text.find("branch index out of range"), std::string::npos) << text;
   EXPECT_NE(text.find("thread (3,0,0)"), std::string::npos) << text;
 }
 
 TEST(Control, CallsOfDeviceFunctions) {
   const Device<int32_t> inputs({0, 1, -2, 3, 1000, -7, 9, 5});
-  const auto out = put_out(kThreads, [&](Bits* to) { launch(calls, 1, kThreads, 0, inputs.get(), to); });
+  const auto out = output_of(kThreads, [&](Bits* to) { launch(calls, 1, kThreads, 0, inputs.get(), to); });
   const Integers wanted{0, 9, -18, 27, 9000, -63, 81, 45};
   for (size_t i = 0; i < kThreads; ++i) EXPECT_EQ(out[i], word(wanted[i])) << i;
 }
 
 TEST(Control, ParametersOfAllTypes) {
-  const auto out = put_out(35, run_parameters);
+  const auto out = output_of(35, run_parameters);
   const std::vector<Bits> twice{word(int64_t{-10}),
                                 144,
                                 word(int64_t{-6000}),
@@ -110,12 +110,12 @@ TEST(Control, ParametersOfAllTypes) {
 
 TEST(Control, AParameterHasAnAddress) {
   // Words 2 and 3 of the structure: -70000 and 1.5f
-  EXPECT_EQ(put_out(2, [](uint64_t* out) { run_grid_constant(2, out); }), (std::vector<Bits>{static_cast<uint32_t>(-70000), word(1.5f)}));
+  EXPECT_EQ(output_of(2, [](uint64_t* out) { run_grid_constant(2, out); }), (std::vector<Bits>{static_cast<uint32_t>(-70000), word(1.5f)}));
 }
 
 TEST(Control, Recursion) {
   const Device<int32_t> inputs({0, 1, 2, 3, 7, 10, 12, 5});
-  EXPECT_EQ(put_out(kThreads, [&](Bits* out) { launch(recursion, 1, kThreads, 0, inputs.get(), out); }),
+  EXPECT_EQ(output_of(kThreads, [&](Bits* out) { launch(recursion, 1, kThreads, 0, inputs.get(), out); }),
             (std::vector<Bits>{0, 1, 1, 2, 13, 55, 144, 5}));
 }
 
@@ -123,7 +123,7 @@ TEST(Control, LocalArraysBelongToTheirThread) {
   const Integers values{7, -3, 12, 0, 5, 5, -100, 64, 3, 2, 1};
   const auto count = static_cast<int32_t>(values.size());
   const Device<int32_t> inputs(values);
-  const auto out = put_out(kThreads * 16, [&](Bits* to) { launch(local_arrays, 1, kThreads, 0, inputs.get(), count, to); });
+  const auto out = output_of(kThreads * 16, [&](Bits* to) { launch(local_arrays, 1, kThreads, 0, inputs.get(), count, to); });
   for (size_t thread = 0; thread < kThreads; ++thread) {
     Integers wanted;
     for (const int32_t value : values) wanted.push_back(value ^ static_cast<int32_t>(thread));
@@ -133,12 +133,12 @@ TEST(Control, LocalArraysBelongToTheirThread) {
 }
 
 TEST(Control, ExitEndsAThread) {
-  EXPECT_EQ(put_out(kThreads, [](Bits* out) { launch(exits, 1, kThreads, 0, out); }), (std::vector<Bits>{2, 1, 2, 1, 2, 1, 2, 1}));
+  EXPECT_EQ(output_of(kThreads, [](Bits* out) { launch(exits, 1, kThreads, 0, out); }), (std::vector<Bits>{2, 1, 2, 1, 2, 1, 2, 1}));
 }
 
 TEST(Control, PositionsInBlockAndGrid) {
   constexpr size_t kBlock = 5 * 3 * 3, kGrid = 2 * 3 * 2;
-  const auto out = put_out(7 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 48, to); });
+  const auto out = output_of(7 * kBlock * kGrid, [](Bits* to) { launch(positions, dim3(2, 3, 2), dim3(5, 3, 3), 48, to); });
   for (size_t block = 0; block < kGrid; ++block)
     for (size_t thread = 0; thread < kBlock; ++thread) {
       const Bits* const mine = &out[7 * (block * kBlock + thread)];
@@ -154,13 +154,13 @@ TEST(Control, PositionsInBlockAndGrid) {
 
 TEST(Control, AddressesOfAllSpaces) {
   const Device<int32_t> global({0});
-  const auto out = put_out(10, [&](Bits* to) { launch(addresses, 1, 1, 16, global.get(), to); });
+  const auto out = output_of(10, [&](Bits* to) { launch(addresses, 1, 1, 16, global.get(), to); });
   // Value; then 4 for global, 2 and 1 for shared, 0 for local
   EXPECT_EQ(out, (std::vector<Bits>{11, 4, 12, 3, 13, 3, 14, 0, 15 + 13, word(1.5f)}));
 }
 
 TEST(Control, FencesHintsAndClocks) {
-  const auto out = put_out(3, [](Bits* to) { launch(fences, 1, 1, 0, to); });
+  const auto out = output_of(3, [](Bits* to) { launch(fences, 1, 1, 0, to); });
   EXPECT_LT(out[0], Bits{1} << 40);
   EXPECT_EQ(out[1], 1u);
   EXPECT_EQ(out[2], 1u);

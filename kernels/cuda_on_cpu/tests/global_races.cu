@@ -1,4 +1,4 @@
-// Races in global memory: within a block, between blocks, with atomics; and accesses of bytes and halves beside each other.
+// Races in global memory: within a block, between blocks, with atomics, and on adjacent bytes and half-words.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -21,7 +21,7 @@ BUG(a_block_reads_what_another_writes, 3, 32, cudaErrorLaunchFailure, "race: a "
   if (threadIdx.x == 0) data[blocks + blockIdx.x] = data[kBug ? (blockIdx.x + 1) % blocks + blocks : blockIdx.x];
 }
 
-// A fence makes writes visible in order; it makes nobody wait.
+// A fence orders writes but does not make any thread wait.
 BUG(blocks_with_a_fence, 2, 64, cudaErrorLaunchFailure, "race: a ", "by block (") {
   if (blockIdx.x == 0) data[threadIdx.x] = 1;
   __threadfence();
@@ -42,7 +42,7 @@ BUG(atomics_and_a_write, 3, 64, cudaErrorLaunchFailure, "race: a", "of global me
   if (kBug && blockIdx.x == 1 && threadIdx.x == 0) data[0] = 0;
 }
 
-/// Whether this block is the last one to ask; all of its threads call it.
+/// Whether this block is the last to take a ticket. All of its threads must call this.
 __device__ bool is_last_block(float* data) {
   __shared__ bool is_last;
   if (threadIdx.x == 0) is_last = atomicAdd(reinterpret_cast<unsigned*>(data), 1u) == gridDim.x - 1;
@@ -50,30 +50,30 @@ __device__ bool is_last_block(float* data) {
   return is_last;
 }
 
-// The last block to arrive uses what the others wrote. They tell it by a fence and the ticket that they take behind it: a fence for
-// the device, and not before the write.
-enum Telling { kFence, kNoFence, kFenceOfBlock, kFenceBefore };
-template <Telling telling>
+// The last block to arrive reads the others' writes. They release them with a fence followed by an atomic ticket. The fence must have
+// device scope and come after the write.
+enum FenceKind { kFence, kNoFence, kFenceOfBlock, kFenceBefore };
+template <FenceKind fence_kind>
 __global__ void last_block_reads(float* data) {
   if (threadIdx.x == 0) {
-    if (telling == kFenceBefore) __threadfence();
+    if (fence_kind == kFenceBefore) __threadfence();
     data[64 + blockIdx.x] = 1;
-    if (telling == kFence) __threadfence();
-    if (telling == kFenceOfBlock) __threadfence_block();
+    if (fence_kind == kFence) __threadfence();
+    if (fence_kind == kFenceOfBlock) __threadfence_block();
   }
   if (!is_last_block(data)) return;
   if (threadIdx.x < gridDim.x) data[128 + threadIdx.x] = data[64 + threadIdx.x];
 }
-#define TOLD_BY(telling)                                               \
-  {#telling,                                                           \
+#define TOLD_BY(fence_kind)                                            \
+  {#fence_kind,                                                        \
    {"race: a read of 4 bytes of global memory", "a write by block ("}, \
    cudaErrorLaunchFailure,                                             \
-   start<last_block_reads<telling>, 3, 32>,                            \
+   start<last_block_reads<fence_kind>, 3, 32>,                         \
    start<last_block_reads<kFence>, 3, 32>}
 const RegisteredBug untold[] = {RegisteredBug(TOLD_BY(kNoFence)), RegisteredBug(TOLD_BY(kFenceOfBlock)),
                                 RegisteredBug(TOLD_BY(kFenceBefore))};
 
-// Every thread writes; without the barrier nobody knows that the others have when the first one takes the ticket.
+// Every thread writes. Without the barrier, those writes are not ordered before the first thread takes the ticket.
 BUG(last_block_reads_of_all_threads, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "a write by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
   if (!kBug) __syncthreads();
@@ -81,8 +81,8 @@ BUG(last_block_reads_of_all_threads, 3, 32, cudaErrorLaunchFailure, "race: a rea
   if (is_last_block(data)) data[threadIdx.x + 32] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
 }
 
-// The fence of each thread, and then the barrier.
-BUG(last_block_reads_behind_fences, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "a write by block (") {
+// Each thread executes a fence before the barrier.
+BUG(last_block_reads_after_fences, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes of global memory", "a write by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
   if (!kBug || threadIdx.x == 0) __threadfence();
   __syncthreads();
@@ -96,7 +96,7 @@ BUG(last_block_reads_sums, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 byt
   if (is_last_block(data)) data[128 + threadIdx.x] = data[64 + threadIdx.x];
 }
 
-// Only a ticket tells whether the others have written already.
+// Only the ticket shows that the other blocks have finished writing.
 BUG(reads_without_a_ticket, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 bytes of global memory", "by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
   __syncthreads();
@@ -106,8 +106,8 @@ BUG(reads_without_a_ticket, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 byte
   data[256 + 32 * blockIdx.x + threadIdx.x] = data[64 + threadIdx.x] + data[96 + threadIdx.x] + data[128 + threadIdx.x];
 }
 
-// An addition made of compare-and-swap begins with a plain read, as in NVIDIA's headers: the loop notices an old value. A plain
-// write beside it gets lost.
+// A compare-and-swap loop may start with a plain read, as in NVIDIA's headers, because it detects stale values. A concurrent plain write
+// would be lost.
 BUG(addition_by_swap, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 bytes of global memory at") {
   auto* const at = reinterpret_cast<unsigned*>(data);
   if (kBug && blockIdx.x == 1 && threadIdx.x == 5) {
@@ -121,7 +121,7 @@ BUG(addition_by_swap, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 bytes of g
   } while (old != assumed);
 }
 
-// Neighbouring bytes of a word are different memory; the word itself is all of them.
+// Adjacent bytes are separate locations, but a word access overlaps all four.
 BUG(bytes, 1, 64, cudaErrorLaunchFailure, "race: a write of 1 byte of global memory", "a write by thread (") {
   auto* const at = reinterpret_cast<unsigned char*>(data);
   at[threadIdx.x] = static_cast<unsigned char>(threadIdx.x);
@@ -145,7 +145,7 @@ BUG(halves, 1, 64, cudaErrorLaunchFailure, "race: a", "of 2 bytes of global memo
   at[128 + threadIdx.x] = at[threadIdx.x ^ 32];
 }
 
-// A byte of a word that another thread has just written as a whole.
+// Writes one byte of a word that another thread has just written.
 BUG(word_and_a_byte, 1, 32, cudaErrorLaunchFailure, "race: a write of", "a write by thread (") {
   if (threadIdx.x == 0) data[7] = 1;
   if (threadIdx.x == 1) reinterpret_cast<unsigned char*>(data)[kBug ? 30 : 32] = 1;
@@ -155,7 +155,7 @@ BUG(bytes_of_two_blocks, 2, 32, cudaErrorLaunchFailure, "race: a write of 1 byte
   if (threadIdx.x == 0) reinterpret_cast<unsigned char*>(data)[kBug ? 5 : 4 + blockIdx.x] = 1;
 }
 
-// What the first kernel writes, the second one may read: kernels of a stream are ordered.
+// Kernels in a stream are ordered, so the second may read the output of the first.
 __global__ void fill(float* data) { data[64 * blockIdx.x + threadIdx.x] = 1; }
 __global__ void reverse_read(float* data) {
   data[1024 + 64 * blockIdx.x + threadIdx.x] = data[64 * gridDim.x - 1 - (64 * blockIdx.x + threadIdx.x)];

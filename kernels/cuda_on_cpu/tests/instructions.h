@@ -1,7 +1,7 @@
-// What the tests of single instructions share with their kernels: the types of registers, lists of cases, and the kernels themselves.
+// Declarations common to the instruction tests and their kernels: register types, case lists and the kernels themselves.
 //
-// An instruction that computes a value from registers has a formula of its own, in lists that are read twice: by values.cu, which executes
-// the instruction, and by values_cuda_test.cc, which evaluates the formula.
+// Each instruction that computes a value is listed with a reference formula. The lists are included twice: values.cu executes the
+// instruction, and values_cuda_test.cc evaluates the formula.
 //
 //   CASE1(D, A, text, e)            text d, a;            e in terms of a
 //   CASE2, CASE3, CASE4             the same with operands b, c, d
@@ -11,9 +11,9 @@
 //   PAIR_TEST3(A, text, R, e, f)    text p|q, a, b, R;
 //   TEST_PREDICATES(text, e)        text p, p, q;
 //   CHOOSE(T, text, e)              text d, a, b, r;
-//   RAW1(D, A, text, e) ... RAW3    text as it is, with %0 for d and %1, %2, %3 for a, b, c
+//   RAW1(D, A, text, e) ... RAW3    verbatim text, with %0 for d and %1, %2, %3 for a, b, c
 //
-// Every thread has operands of its own: all pairs of the edge values of their types.
+// Each thread gets different operands, covering all pairs of edge values.
 #pragma once
 
 #include <cuda_runtime_api.h>
@@ -27,7 +27,7 @@
 
 namespace skewbench::cuda_on_cpu {
 
-// X(name in the lists, letter of inline assembly, C++ type of the register, kind of values)
+// X(name in the lists, inline assembly constraint, C++ type of the register, kind of values)
 // clang-format off
 #define CASE_TYPES(X)                                                                                              \
   X(b8, "h", uint16_t, bits16) X(u8, "h", uint16_t, bits16) X(s8, "h", uint16_t, bits16) X(u16, "h", uint16_t, bits16) \
@@ -46,8 +46,8 @@ CASE_TYPES(X)
 constexpr int kCaseThreads = 1024;  ///< 32 edge values of the first operand, times 32 of the second
 constexpr int kOperands = 4;
 constexpr int kMemoryThreads = 8, kWarpThreads = 64, kControlThreads = 8;
-constexpr int kSlotWords = 2;  ///< 64-bit words of a slot of memory
-constexpr int kSlots = 4;      ///< of a thread: an image of memory, one that is changed, values, one more
+constexpr int kSlotWords = 2;  ///< 64-bit words per memory slot
+constexpr int kSlots = 4;      ///< per thread: load source, store target, values and one extra
 constexpr int kAsyncForms = 11;
 
 #if defined(__CUDACC__)
@@ -90,9 +90,9 @@ __device__ void put(uint64_t* __restrict__& outputs, T value) {
   outputs += threads;
 }
 #else
-#define KERNEL  // the host function that nvcc makes of it
+#define KERNEL  // declares nvcc's host stub
 
-/// kernel<<<blocks, threads, shared>>>(arguments ...), where nvcc is not the compiler
+/// Equivalent of kernel<<<blocks, threads, shared>>>(arguments ...) for the host compiler.
 template <class... Parameters>
 void launch(void (*kernel)(Parameters...), dim3 blocks, dim3 threads, size_t shared, std::type_identity_t<Parameters>... arguments) {
   void* addresses[] = {&arguments...};
@@ -123,9 +123,9 @@ class Device {
 };
 
 constexpr uint64_t kUntouched = 0x5a5a5a5a5a5a5a5a;
-/// What `run` leaves in so many words of device memory.
+/// Calls `run` on a device array of the given size and returns its contents.
 template <class Run>
-std::vector<uint64_t> put_out(size_t words, Run run) {
+std::vector<uint64_t> output_of(size_t words, Run run) {
   const Device<uint64_t> outputs(std::vector<uint64_t>(words, kUntouched));
   run(outputs.get());
   return outputs.read();
@@ -144,20 +144,20 @@ KERNEL void copy_by_policies(const uint32_t* from, uint32_t* to);  ///< 4 words
 // --- warp.cu. outputs: [result][thread]
 KERNEL void barriers(uint32_t three, uint32_t count, uint64_t* outputs);
 KERNEL void arrivals(uint64_t* outputs);
-KERNEL void reductions(uint32_t from, uint32_t to, uint64_t* outputs);  ///< of a predicate that holds in the threads from `from` to `to`
+KERNEL void reductions(uint32_t from, uint32_t to, uint64_t* outputs);  ///< the predicate holds in threads `from` to `to`
 KERNEL void shuffles(uint64_t* outputs);
-KERNEL void collectives(const int32_t* values, uint64_t* outputs);  ///< one value a thread
+KERNEL void collectives(const int32_t* values, uint64_t* outputs);  ///< one value per thread
 KERNEL void lanes(uint64_t* outputs);
 
-// --- matrix.cu. d [16][8] = a [16][k] b [k][8] + c [16][8], all in rows; a and b have 16-bit elements, or 32-bit ones for tf32
+// --- matrix.cu. d [16][8] = a [16][k] b [k][8] + c [16][8], all row-major; a and b have 16-bit elements, or 32-bit ones for tf32
 KERNEL void mma_f16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_f16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_bf16_8(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_bf16_16(const uint16_t* a, const uint16_t* b, float* c, float* d);
 KERNEL void mma_tf32_4(const uint32_t* a, const uint32_t* b, float* c, float* d);
 KERNEL void mma_tf32_8(const uint32_t* a, const uint32_t* b, float* c, float* d);
-KERNEL void load_matrices(const uint16_t* matrices, uint32_t* outputs);  ///< four of [8][8]; [14 registers][lane]
-/// Copies 16 bytes for each of 32 lanes to to[form][lane]; of forms 4, 5, 6, 9 and 10 those from source_bytes on become zero.
+KERNEL void load_matrices(const uint16_t* matrices, uint32_t* outputs);  ///< four [8][8] inputs; outputs [14 registers][lane]
+/// Copies 16 bytes for each of 32 lanes to to[form][lane]. Forms 4, 5, 6, 9 and 10 zero-fill after source_bytes.
 KERNEL void copy_asynchronously(const char* from, uint32_t source_bytes, char* to);
 
 // --- control.cu: branches, calls, parameters, variables, addresses

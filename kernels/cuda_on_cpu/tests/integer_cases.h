@@ -1,9 +1,9 @@
-// Cases of instructions.h: arithmetic of integers, logic, shifts, bit fields.
+// Cases for instructions.h: integer arithmetic, logic, shifts, bit fields.
 // clang-format off
 
 #define SIX(X) X(u16, u32) X(s16, s32) X(u32, u64) X(s32, s64) X(u64, u128) X(s64, s128)
 
-// T: the type, W: one that holds all sums and products of it
+// T is the type under test. W is wide enough for all its sums and products.
 #define ARITHMETIC(T, W)                                                                              \
   CASE2(T, T, T, "add." #T, W(a) + W(b))                                                              \
   CASE2(T, T, T, "sub." #T, W(a) - W(b))                                                              \
@@ -47,8 +47,8 @@ CASE3(s32, u32, u32, s32, "dp4a.s32.s32", reference::dot_of_bytes(a, true, b, tr
 CASE3(s32, u32, u32, s32, "dp4a.u32.s32", reference::dot_of_bytes(a, false, b, true) + c)
 CASE3(s32, u32, u32, s32, "dp4a.s32.u32", reference::dot_of_bytes(a, true, b, false) + c)
 
-// Long arithmetic: a chain of three words, {a, b, c} + {b, c, a} and the like, of which the highest is the result. T and S are
-// spelled alike and differ in the type of the instruction only.
+// Extended precision: three-word chains such as {a, b, c} + {b, c, a}, whose highest word is the result. The T and S variants differ only
+// in the instruction's type.
 #define CHAINS(T, W)                                                                                                  \
   RAW3(T, T, T, T, "{ .reg ." #T " x, y; add.cc." #T " x, %3, %1; addc.cc." #T " y, %2, %3; addc." #T " %0, %1, %2; }", \
        W(a) + b + ((W(b) + c + ((W(c) + a) >> (8 * sizeof(T)))) >> (8 * sizeof(T))))                                  \

@@ -1,11 +1,11 @@
-// Executes mma, ldmatrix and cp.async in every form that the translator knows, with one warp. Fragments are gathered element by element as
-// the PTX ISA's tables have them, so that only the instruction itself is in question.
+// Executes every supported form of mma, ldmatrix and cp.async with one warp. Fragments are gathered element by element following the PTX
+// ISA's tables, so only the instruction itself is under test.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Fragments of a [16][k] and b [k][8], rows of `Element`; two elements of 16 bits share a register.
+/// Fragments of row-major a [16][k] and b [k][8]. Two 16-bit elements share a register.
 template <class Element, int k>
 struct Fragments {
   static constexpr int kPack = 4 / sizeof(Element);
@@ -13,7 +13,7 @@ struct Fragments {
 
   __device__ Fragments(const Element* of_a, const Element* of_b) {
     const int group = threadIdx.x / 4, in_group = threadIdx.x % 4;
-    constexpr int kColumns = 4 * kPack;  // of k that one register of each lane covers
+    constexpr int kColumns = 4 * kPack;  // columns covered by one register across all lanes
     for (int i = 0; i < k * 8 / 32 / kPack; ++i) {
       uint32_t low = 0, high = 0, column = 0;
       for (int part = 0; part < kPack; ++part) {
@@ -60,7 +60,7 @@ MULTIPLIES(bf16_16, uint16_t, 16, MULTIPLIED_4, "m16n8k16.row.col.f32.bf16.bf16.
 MULTIPLIES(tf32_4, uint32_t, 4, MULTIPLIED_2, "m16n8k4.row.col.f32.tf32.tf32.f32")
 MULTIPLIES(tf32_8, uint32_t, 8, MULTIPLIED_4, "m16n8k8.row.col.f32.tf32.tf32.f32")
 
-// Rows of the matrices lie 48 bytes apart in shared memory, in an order that is not theirs. outputs: [form][register][lane]
+// Matrix rows are stored permuted and 48 bytes apart in shared memory. outputs: [form][register][lane]
 __global__ void load_matrices(const uint16_t* matrices, uint32_t* outputs) {
   __shared__ alignas(16) uint16_t rows[32][24];
   const uint32_t lane = threadIdx.x, slot = lane * 7 % 32;
@@ -90,7 +90,7 @@ __global__ void load_matrices(const uint16_t* matrices, uint32_t* outputs) {
   LOADED_BY("", ".trans.m8n8", "l", rows[slot])
 }
 
-// Every form copies 16 bytes a lane, in pieces; then all of them are waited for, and put out.
+// Each form copies 16 bytes per lane in pieces. The kernel then waits for all copies and outputs them.
 #define COPIED(number, bytes, form, rest)                                                                                        \
   for (uint32_t i = 0; i < 16; i += bytes)                                                                                       \
     asm volatile("cp.async." form " [%0], [%1], " rest ";"                                                                       \

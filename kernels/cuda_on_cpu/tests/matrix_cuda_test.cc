@@ -1,4 +1,4 @@
-// mma, ldmatrix and cp.async against loops over elements and bytes.
+// Compares mma, ldmatrix and cp.async with plain loops.
 #include <gtest/gtest.h>
 
 #include <vector>
@@ -11,7 +11,7 @@ namespace {
 
 using namespace reference;
 
-/// Numbers of a few bits, so that every sum of products is exact in float; the largest need all 11 bits of an f16.
+/// Small integers, so every sum of products is exact in float. The largest inputs need all 11 bits of an f16.
 f64 small(size_t i, size_t step) { return static_cast<f64>(i * step % 61) - 30; }
 
 /// `encode` gives the bits of an element of a and b.

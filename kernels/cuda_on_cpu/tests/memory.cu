@@ -1,5 +1,5 @@
-// Executes the loads, stores and atomic operations of memory_cases.h. Each thread has a slot of 16 bytes in every space, so that cases do
-// not see each other.
+// Executes the loads, stores and atomic operations of memory_cases.h. Each thread has its own 16-byte slot in every space, so cases do not
+// interfere.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -11,7 +11,7 @@ struct Slot {
 
 __constant__ Slot constant_slots[kSlots * kMemoryThreads];
 
-/// Where the thread's slots lie in each space: the one that is loaded from; the one that is changed stands behind it.
+/// Addresses of the thread's slots in each space. The load source comes first, followed by the store target.
 struct Slots {
   Slot *global, *shared, *local;
   const Slot* constant;
@@ -43,7 +43,7 @@ __device__ uint64_t constant_address(const void* p) { return __cvta_generic_to_c
 #define SLOT_GENERIC_SHARED (slots.shared + 1)
 #define SLOT_GENERIC_LOCAL (slots.local + 1)
 
-// The compiler must neither see through the address nor keep bytes of it in registers.
+// Keeps the compiler from tracking the address or caching its contents in registers.
 __device__ void touch(void* p) { asm volatile("" : : "l"(p) : "memory"); }
 
 __device__ void fill(Slot* slot, const Slot& from) {
@@ -140,7 +140,7 @@ __device__ T value_of(const Slot& slot, int i) {
   return value;
 }
 
-// inputs: four slots a thread: the image, one to change, the values, one more.
+// inputs: kSlots slots per thread (see instructions.h).
 __global__ void memory_cases(Slot* inputs, uint64_t* __restrict__ outputs) {
   __shared__ Slot shared_slots[kMemoryThreads][2];
   Slot local_slots[2], blank;
@@ -157,7 +157,7 @@ __global__ void memory_cases(Slot* inputs, uint64_t* __restrict__ outputs) {
 
 }  // namespace
 
-/// Every other policy, used once.
+/// Uses each of the remaining cache policies once.
 __global__ void copy_by_policies(const uint32_t* from, uint32_t* to) {
 #define COPY_BY(policy, ...)                                                                                    \
   asm volatile("{ .reg .b64 policy; createpolicy.fractional.L2::" policy ".b64 policy" __VA_ARGS__              \

@@ -1,5 +1,4 @@
-// Accesses outside of what there is, or not aligned to their size; reads of shared memory that nobody has written; destinations of cp.async
-// that are touched before it was waited for.
+// Out-of-bounds and misaligned accesses, reads of uninitialised shared memory, and accesses to the destination of a pending cp.async.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -9,8 +8,8 @@ namespace {
 
 constexpr int kLast = BugData::kFloats - 1;
 
-BUG(behind_an_array, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of global memory at 0x",
-    "0 bytes behind an allocation of 16384 bytes", "thread (3,0,0)", "memory_bugs.cu:") {
+BUG(past_an_array, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of global memory at 0x",
+    "0 bytes past the end of an allocation of 16384 bytes", "thread (3,0,0)", "memory_bugs.cu:") {
   data[kLast + (kBug && threadIdx.x == 3 ? 1 : -static_cast<int>(threadIdx.x))] = 1;
 }
 
@@ -18,8 +17,9 @@ BUG(before_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of globa
   data[32 + threadIdx.x] = data[static_cast<int>(threadIdx.x) - (kBug ? 1 : 0)];
 }
 
-// The last float4 begins within the array and ends behind it.
-BUG(half_behind_an_array, 1, 1, cudaErrorIllegalAddress, "of 4 bytes of global memory", "12 bytes behind an allocation of 16384 bytes") {
+// The last float4 straddles the end of the array.
+BUG(half_past_an_array, 1, 1, cudaErrorIllegalAddress, "of 4 bytes of global memory",
+    "12 bytes past the end of an allocation of 16384 bytes") {
   const auto shifted = reinterpret_cast<float4*>(data + (kBug ? 4 : 0));
   data[threadIdx.x] = shifted[BugData::kFloats / 4 - 1].w;
 }
@@ -34,7 +34,7 @@ BUG(through_null, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of ", " at
   *(kBug ? nowhere : data + threadIdx.x) = 1;
 }
 
-BUG(behind_shared_memory, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of shared memory at offset 128", "the block has 128 bytes",
+BUG(past_shared_memory, 1, 32, cudaErrorIllegalAddress, "a write of 4 bytes of shared memory at offset 128", "the block has 128 bytes",
     "thread (31,0,0)") {
   __shared__ float s[32];
   s[threadIdx.x + (kBug ? 1 : 0)] = data[threadIdx.x];
@@ -73,7 +73,7 @@ BUG(generic_pointer, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of share
   data[64 + threadIdx.x] = read(from, static_cast<int>(threadIdx.x) + (kBug ? 1 : 0));
 }
 
-BUG(local_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of local memory", "in no array of this thread", "has 64 bytes") {
+BUG(local_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of local memory", "outside this thread's arrays", "has 64 bytes") {
   float own[16];
   const int t = static_cast<int>(threadIdx.x);
   for (int i = 0; i < 16; ++i) own[i] = data[(i * t) % 64];
@@ -92,7 +92,7 @@ void freed_memory(const BugData& data) {
   if (!kBug) (void)cudaFree(other);
 }
 
-// --- shared memory that nobody has written: every block starts with memory of its own
+// --- uninitialised shared memory: every block starts with fresh memory
 
 BUG(one_thread_does_not_write, 1, 32, cudaErrorLaunchFailure,
     "a read of 4 bytes of shared memory at offset 20, which no thread of the block has written", "thread (4,0,0)") {
@@ -122,7 +122,7 @@ BUG(atomic_without_initial_value, 1, 32, cudaErrorLaunchFailure,
   data[threadIdx.x] = static_cast<float>(count);
 }
 
-// What the first block has written is not there for the second one.
+// The second block does not see the first block's writes.
 BUG(only_the_first_block_writes, 3, 32, cudaErrorLaunchFailure, "a read of 4 bytes of shared memory",
     "which no thread of the block has written") {
   __shared__ float s[32];
@@ -158,9 +158,9 @@ __device__ void wait_group() {
 }
 __device__ void wait_all() { asm volatile("cp.async.wait_all;" ::: "memory"); }
 
-// Not even the thread itself may read before it has waited; and the barrier is no wait.
+// Even the issuing thread must wait before reading. A barrier does not count as a wait.
 BUG(read_before_wait, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes of shared memory at offset", "where a cp.async of thread (",
-    "was not waited for yet") {
+    "is still pending") {
   __shared__ float s[32];
   copy4(&s[threadIdx.x], &data[threadIdx.x]);
   commit();
@@ -178,7 +178,7 @@ BUG(write_before_wait, 1, 32, cudaErrorLaunchFailure, "a write of 4 bytes of sha
   data[64 + threadIdx.x] = s[threadIdx.x];
 }
 
-// Two groups are under way, and the wait lets one of them be.
+// Two groups are in flight, and the wait completes only the older one.
 BUG(waits_for_the_older_group, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes of shared memory at offset",
     "where a cp.async of thread (") {
   __shared__ float s[2][32];
@@ -191,7 +191,7 @@ BUG(waits_for_the_older_group, 1, 32, cudaErrorLaunchFailure, "a read of 4 bytes
   data[64 + threadIdx.x] = s[1][threadIdx.x];
 }
 
-// Each thread has waited for its own copies, and for nobody else's.
+// A wait covers only the thread's own copies.
 BUG(wait_without_barrier, 1, 64, cudaErrorLaunchFailure, "of 4 bytes of shared memory at offset", "by thread (") {
   __shared__ float s[64];
   s[threadIdx.x] = 0;
@@ -203,7 +203,7 @@ BUG(wait_without_barrier, 1, 64, cudaErrorLaunchFailure, "of 4 bytes of shared m
   data[64 + threadIdx.x] = s[63 - threadIdx.x];
 }
 
-// A double buffer whose next copy starts while others still read what it overwrites.
+// A double buffer whose next copy overwrites data that other threads are still reading.
 BUG(copy_into_what_is_read, 1, 64, cudaErrorLaunchFailure, "of shared memory at offset") {
   __shared__ float s[2][64];
   const unsigned t = threadIdx.x;
@@ -227,9 +227,9 @@ BUG(unaligned_copy, 1, 32, cudaErrorMisalignedAddress, "cp.async of 16 bytes", "
   data[2048 + threadIdx.x] = s[4 * threadIdx.x + 2];
 }
 
-// The rest of a copy is zeros, and is written as well; what is not read may lie outside of the array.
-BUG(copy_behind_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of global memory at",
-    "0 bytes behind an allocation of 16384 bytes", "thread (31,0,0)") {
+// The zero-filled tail of a copy is written but not read, so its source may be out of bounds.
+BUG(copy_past_an_array, 1, 32, cudaErrorIllegalAddress, "a read of 4 bytes of global memory at",
+    "0 bytes past the end of an allocation of 16384 bytes", "thread (31,0,0)") {
   __shared__ float s[32];
   copy4(&s[threadIdx.x], &data[BugData::kFloats - 31 + threadIdx.x], !kBug && threadIdx.x == 31 ? 0 : 4);
   wait_all();
@@ -249,8 +249,8 @@ const RegisteredBug freed_memory_case{{"freed_memory",
 
 }  // namespace
 
-cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool is_asked_for) {
-  if (is_asked_for) {
+cudaError_t start_with_shared(const BugData& data, std::size_t bytes, bool opts_in) {
+  if (opts_in) {
     const cudaError_t refusal =
         cudaFuncSetAttribute(dynamic_shared_memory<false>, cudaFuncAttributeMaxDynamicSharedMemorySize, static_cast<int>(bytes));
     if (refusal != cudaSuccess) return refusal;

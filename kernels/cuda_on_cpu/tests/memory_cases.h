@@ -1,15 +1,15 @@
-// Cases of loads, stores and atomic operations, in a list that is read twice, as those of instructions.h: by memory.cu, which
-// executes them, and by memory_cuda_test.cc, which knows what must come out.
+// Cases for loads, stores and atomic operations. Like the lists of instructions.h, this one is included twice: memory.cu executes the
+// cases, and memory_cuda_test.cc computes the expected results.
 //
-// Each thread has slots of 16 bytes of its own in every space: one that loads find filled, one that the others change. S is the space:
+// Each thread has two 16-byte slots in every space: a prefilled one for loads and one for stores and atomics. S is the space:
 // GLOBAL, SHARED, LOCAL, CONSTANT, or GENERIC_* of those.
 //   LOAD(S, D, n, text)           text {d ...}, [address];    n elements of type D
-//   STORE(S, D, n, text)          text [address], {d ...};    into bytes that are 0xee before
+//   STORE(S, D, n, text)          text [address], {d ...};    into bytes prefilled with 0xee
 //   LOAD_BY_POLICY, STORE_BY_POLICY  the same with a cache policy as last operand
-//   ATOM(S, T, text, e)           text d, [address], b;       e is what v becomes
+//   ATOM(S, T, text, e)           text d, [address], b;       e is the new value of v
 //   RED(S, T, text, e)            text [address], b;
-//   CAS(S, T, text)               text d, [address], b, c;    b is the value there in every second thread
-// No include guard: it is included once for each reading.
+//   CAS(S, T, text)               text d, [address], b, c;    b matches the stored value in every second thread
+// This file deliberately has no include guard.
 // clang-format off
 
 #define EACH_TYPE(X) \
@@ -52,7 +52,7 @@ LOAD(SHARED, u32, 4, "ld.volatile.shared::cta.v4.u32")
 STORE(GENERIC_SHARED, u32, 1, "st.volatile.u32")
 STORE(SHARED, u32, 2, "st.volatile.shared.v2.u32") STORE(SHARED, u32, 4, "st.volatile.shared::cta.v4.u32")
 
-// Cache operators and hints, which change no value
+// Cache operators and hints, which do not affect values
 #define CACHED(op) LOAD(GLOBAL, f32, 1, "ld.global." op ".f32")
 CACHED("ca") CACHED("cg") CACHED("cs") CACHED("lu") CACHED("cv") CACHED("ca.nc") CACHED("cg.nc") CACHED("cs.nc")
 #define WRITTEN(op) STORE(GLOBAL, f32, 1, "st.global." op ".f32")

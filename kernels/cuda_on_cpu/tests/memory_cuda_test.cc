@@ -1,4 +1,4 @@
-// Every load, store and atomic operation of memory_cases.h against the bytes that it must move or leave.
+// Checks the results of every load, store and atomic operation in memory_cases.h.
 #include <cuda_runtime_api.h>
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -18,7 +18,7 @@ using namespace reference;
 struct Memory {
   const unsigned char* image;
   const unsigned char* values;
-  bool is_even;  ///< threads of even number find what compare-and-swap expects
+  bool is_even;  ///< compare-and-swap succeeds in even threads
 };
 
 using Results = std::vector<Bits>;
@@ -26,10 +26,10 @@ using Results = std::vector<Bits>;
 struct Case {
   const char* text;
   const char* type;
-  Results (*results)(const Memory& memory);  ///< in the order in which the kernel puts them out
+  Results (*results)(const Memory& memory);  ///< in the kernel's output order
 };
 
-/// Element i of a slot, seen as an array of what a register holds: a byte's register has 16 bits.
+/// Returns element i of a slot as a register value. Bytes use 16-bit registers.
 template <class T>
 T element(const unsigned char* slot, int i) {
   T value;
@@ -97,7 +97,7 @@ constexpr Case kCases[] = {
 #include "kernels/cuda_on_cpu/tests/memory_cases.h"
 };
 
-/// Bytes that are all different where they can be, with signs; the first word is a small number in some threads, for inc and dec.
+/// Returns mostly distinct bytes of both signs. In some threads the first word is small, to exercise inc and dec.
 std::vector<Bits> slots() {
   std::vector<Bits> words;
   for (int thread = 0; thread < kMemoryThreads; ++thread)
@@ -124,7 +124,7 @@ TEST(MemoryCases, LoadsStoresAndAtomics) {
   size_t results = 0;
   for (const Case& one : kCases) results += one.results(memory_of(inputs, 0)).size();
   const Device<Bits> on_device(inputs);
-  const std::vector<Bits> outputs = put_out(results * kMemoryThreads, [&](Bits* to) { run_memory_cases(on_device.get(), to); });
+  const std::vector<Bits> outputs = output_of(results * kMemoryThreads, [&](Bits* to) { run_memory_cases(on_device.get(), to); });
   size_t at = 0;
   for (const Case& one : kCases) {
     size_t length = 0;

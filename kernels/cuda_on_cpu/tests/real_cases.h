@@ -1,8 +1,8 @@
-// Cases of instructions.h: arithmetic of f32, f64, f16, bf16 and pairs of halves.
+// Cases for instructions.h: arithmetic of f32, f64, f16, bf16 and pairs of halves.
 // clang-format off
 
-// Every rounding, with and without flushed subnormals and saturation. F: the operation on doubles (exact or to the mode) and
-// M: <cfenv>'s name of the mode.
+// Every rounding mode, with and without flushing and saturation. F is the operation on doubles, exact or rounded in that mode. M is the
+// mode's name in <cfenv>.
 #define SUMS(text, M)                                                                                             \
   CASE2(f32, f32, f32, "add" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) + b; }))    \
   CASE2(f32, f32, f32, "sub" text "f32", reference::rounded(M, [&] { return reference::at_run_time(a) - b; }))    \
@@ -31,7 +31,7 @@ CASE2(f64, f64, f64, "mul.f64", a * b)
 CASE2(f64, f64, f64, "mul.rn.f64", a * b)
 CASE3(f64, f64, f64, f64, "fma.rn.f64", std::fma(a, b, c))
 
-// Quotients and roots are exact to half a unit, the approximate ones too.
+// Quotients and roots are accurate to half an ulp, including the approximate forms.
 #define QUOTIENTS(text)                                       \
   CASE2(f32, f32, f32, "div." text ".f32", a / b)             \
   CASE2(f32, f32, f32, "div." text ".ftz.f32", FTZ(FTZ(a) / FTZ(b)))
@@ -78,7 +78,7 @@ CASE2(f32, f32, f32, "max.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -refe
 CASE2(f32, f32, f32, "min.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : reference::smaller(FTZ(a), FTZ(b)))
 CASE2(f32, f32, f32, "max.ftz.NaN.f32", std::isnan(a) || std::isnan(b) ? NAN : -reference::smaller(-FTZ(a), -FTZ(b)))
 
-// --- halves. V(x) is the value of one, in a type in which every operation on halves is exact. Pairs apply the same formula to both.
+// --- halves. V(x) converts to a type in which every operation on halves is exact. Pairs apply the formula to both elements.
 
 #define V(x) reference::half_value(x)
 #define HALF1(F, text, e)                             \

@@ -1,5 +1,5 @@
-// What PTX's instructions compute, written down a second time for the tests, in another way than in the
-// machine: bit by bit as in the PTX ISA, with the processor's own rounding modes, with tables of all halves.
+// An independent reference for PTX instructions. Unlike the emulator, it works bit by bit as in the PTX ISA, uses the CPU's rounding modes
+// and looks up halves in tables.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 
 namespace skewbench::cuda_on_cpu {
 
-/// Operands and results as they are in registers.
+/// The register contents of an operand or result.
 using Bits = uint64_t;
 
 template <class T>
@@ -24,7 +24,7 @@ T from_bits(Bits bits) {
   return value;
 }
 
-/// A result narrower than 16 bits fills a register of 16.
+/// A result narrower than 16 bits is extended to a 16-bit register.
 template <class T>
 Bits to_bits(T value) {
   Bits bits = 0;
@@ -58,7 +58,7 @@ using s8bit = s32;
 using tf32 = u32;
 using u128 = unsigned __int128;
 using s128 = __int128;
-using f128 = __float128;  // holds every sum and product of halves that the tests make
+using f128 = __float128;  // wide enough for the tests' sums and products of halves
 enum f16 : u16 {};
 enum bf16 : u16 {};
 enum f16x2 : u32 {};
@@ -87,7 +87,7 @@ inline int bits_in(u64 value, int from, int to) {
   return count;
 }
 
-/// -1 where there is none
+/// Returns -1 if no bit is set.
 inline s64 last_bit(u64 value) {
   for (int i = 63; i >= 0; --i)
     if ((value >> i & 1) != 0) return i;
@@ -100,7 +100,7 @@ inline u64 reversed(u64 value, int width) {
   return result;
 }
 
-/// fns, as the PTX ISA's pseudocode has it
+/// fns, following the PTX ISA's pseudocode
 inline u32 nth_set(u32 mask, u32 base, s32 offset) {
   if (offset == 0) return (mask >> base & 1) != 0 ? base : 0xffffffffu;
   int pos = static_cast<int>(base);
@@ -116,7 +116,7 @@ inline u32 nth_set(u32 mask, u32 base, s32 offset) {
   return 0xffffffffu;
 }
 
-/// bfe, as the PTX ISA's pseudocode has it
+/// bfe, following the PTX ISA's pseudocode
 template <class T>
 T field(T a, u32 b, u32 c) {
   const int msb = 8 * sizeof(T) - 1, pos = b & 0xff, len = c & 0xff;
@@ -127,7 +127,7 @@ T field(T a, u32 b, u32 c) {
   return static_cast<T>(d);
 }
 
-/// bfi, as the PTX ISA's pseudocode has it: field a into b
+/// bfi, following the PTX ISA's pseudocode: inserts field a into b
 template <class T>
 T inserted(T a, T b, u32 c, u32 d) {
   const u32 msb = 8 * sizeof(T) - 1, pos = c & 0xff, len = d & 0xff;
@@ -186,14 +186,14 @@ T saturated(T x) {
   return !(x > 0) ? T(0) : x > 1 ? T(1) : x;
 }
 
-/// A value that the compiler does not know: what is computed from it is computed then and there.
+/// Hides a value from the optimiser, so computations on it are neither folded nor moved.
 template <class T>
 T at_run_time(T x) {
   volatile T hidden = x;
   return hidden;
 }
 
-/// compute() while the processor rounds by `mode`.
+/// Calls compute() with the CPU's rounding mode set to `mode`.
 template <class Compute>
 f32 rounded(int mode, Compute compute) {
   std::fesetround(mode);
@@ -202,7 +202,7 @@ f32 rounded(int mode, Compute compute) {
   return result;
 }
 
-/// The smaller one; the other one if one is a NaN; -0 is smaller than +0.
+/// Returns the minimum, ignoring a single NaN. -0 is less than +0.
 template <class T>
 T smaller(T a, T b) {
   if (a != a) return b;
@@ -213,7 +213,7 @@ T smaller(T a, T b) {
 
 // --- halves ------------------------------------------------------------------------------------------------------------
 
-/// From sign, exponent and mantissa.
+/// Decodes sign, exponent and mantissa.
 inline long double decoded(u32 bits, int exponent_bits, int mantissa_bits) {
   const int bias = (1 << (exponent_bits - 1)) - 1, exponent = static_cast<int>(bits >> mantissa_bits) & ((1 << exponent_bits) - 1);
   const long double mantissa = bits & ((1u << mantissa_bits) - 1), sign = (bits >> (exponent_bits + mantissa_bits)) != 0 ? -1 : 1;
@@ -222,7 +222,7 @@ inline long double decoded(u32 bits, int exponent_bits, int mantissa_bits) {
   return sign * std::ldexp(mantissa + (1 << mantissa_bits), exponent - bias - mantissa_bits);
 }
 
-/// All values of a format that are not negative, in their order, which is that of their bits; the last one is infinity.
+/// Returns all non-negative values of a format in ascending order, indexed by bit pattern. The last is infinity.
 template <int exponent_bits, int mantissa_bits>
 const std::vector<f128>& ladder() {
   static const std::vector<f128> values = [] {
@@ -234,7 +234,7 @@ const std::vector<f128>& ladder() {
   return values;
 }
 
-/// The bits of x in a format, found between two neighbours of its ladder.
+/// Encodes x by finding its two neighbours in the table of values.
 template <int exponent_bits, int mantissa_bits>
 u16 encoded(f128 x, int mode) {
   if (x != x) return 0x7fff;
@@ -246,7 +246,7 @@ u16 encoded(f128 x, int mode) {
   u32 result = above;
   if (values[above] != size) {
     const u32 below = above - 1;
-    // The step behind the largest number counts as wide as the one before it.
+    // Treat the step beyond the largest finite value as equal to the previous step.
     const f128 upper = above == infinity ? values[below] + (values[below] - values[below - 1]) : values[above],
                middle = (values[below] + upper) / 2;
     const bool up = mode == FE_TONEAREST  ? size > middle || (size == middle && below % 2 != 0)
@@ -264,7 +264,7 @@ inline bf16 to_bf16(f128 x, int mode = FE_TONEAREST) { return bf16(encoded<8, 7>
 inline f128 half_value(f16 x) { return decoded(x, 5, 10); }
 inline f128 half_value(bf16 x) { return decoded(x, 8, 7); }
 
-/// a + b, and where f128 has to round (a bf16's range is wide) a little more or less, so that it is no tie that it is not.
+/// Returns a + b. If f128 has to round (bf16 has a wide range), the result is nudged to avoid a false tie.
 inline f128 sum(f128 a, f128 b) {
   const f128 total = a + b, rest = (a - (total - (total - a))) + (b - (total - a));
   return rest > 0   ? total + std::ldexp(1.0L, -60) * (total < 0 ? -total : total)
@@ -285,7 +285,7 @@ u32 in_halves(Operation operation, Pairs... pairs) {
   return u32{of(16)} << 16 | u32{of(0)};
 }
 
-/// cvt.rna.tf32: 10 bits of mantissa, to the nearest, halfway away from zero
+/// cvt.rna.tf32: rounds to a 10-bit mantissa, with ties away from zero.
 inline u32 to_tf32(f32 x) {
   if (std::isnan(x)) return 0x7fffffff;
   if (std::isinf(x) || x == 0) return pattern(x);
@@ -297,7 +297,7 @@ inline u32 to_tf32(f32 x) {
   return pattern(static_cast<f32>(std::copysign(size, x)));
 }
 
-/// cvt to an integer: the ends of its range, and what a NaN becomes
+/// cvt to an integer, including saturation and NaN handling.
 template <class D>
 D integer_of(f64 x, std::string_view source) {
   if (std::isnan(x)) {

@@ -1,4 +1,4 @@
-// The stand-in runtime: streams that are late, memory that the host cannot touch, limits, what is refused, what launches count.
+// Tests the replacement runtime: deferred streams, protected device memory, limits, rejected calls and launch counts.
 #include <cuda_runtime_api.h>
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@
 namespace skewbench::cuda_on_cpu {
 namespace {
 
-/// Device and page-locked memory of one int each, and two streams that nothing orders against anything.
+/// Provides one int each of device and page-locked memory, and two non-blocking streams.
 class Runtime : public ::testing::Test {
  protected:
   Runtime() {
@@ -40,7 +40,7 @@ class Runtime : public ::testing::Test {
   cudaEvent_t events_[2] = {};
 };
 
-TEST_F(Runtime, AStreamIsLateUntilItIsWaitedFor) {
+TEST_F(Runtime, WorkIsDeferredUntilSynchronisation) {
   EXPECT_EQ(set(1, streams_[0]), cudaSuccess);
   EXPECT_EQ(fetch(streams_[0]), cudaSuccess);
   EXPECT_EQ(*host_, -1);
@@ -86,7 +86,7 @@ TEST_F(Runtime, TheDefaultStreamOrdersOrdinaryStreamsOnly) {
   EXPECT_EQ(cudaStreamDestroy(ordinary), cudaSuccess);
 }
 
-TEST_F(Runtime, AskingAgainAndAgainEnds) {
+TEST_F(Runtime, PollingTerminates) {
   EXPECT_EQ(set(1, streams_[0]), cudaSuccess);
   EXPECT_EQ(cudaEventRecord(events_[0], streams_[0]), cudaSuccess);
   EXPECT_EQ(cudaEventQuery(events_[0]), cudaErrorNotReady);
@@ -107,7 +107,7 @@ TEST_F(Runtime, TimeBetweenEvents) {
   EXPECT_GE(milliseconds, 0);
 }
 
-// From pageable memory the bytes are those at the time of the call, from page-locked memory those of the copy.
+// Pageable memory is read at the time of the call. Page-locked memory is read when the copy executes.
 TEST_F(Runtime, PageableMemoryIsReadAtOnce) {
   int pageable = 7;
   EXPECT_EQ(cudaMemcpyAsync(device_, &pageable, sizeof(int), cudaMemcpyHostToDevice, streams_[0]), cudaSuccess);
@@ -120,7 +120,7 @@ TEST_F(Runtime, PageableMemoryIsReadAtOnce) {
   EXPECT_EQ(back[1], 8);
 }
 
-TEST_F(Runtime, CopiesOutsideOfAnAllocationAreRefused) {
+TEST_F(Runtime, OutOfBoundsCopiesAreRejected) {
   std::vector<int> many(4);
   EXPECT_EQ(cudaMemcpy(device_, many.data(), 16, cudaMemcpyHostToDevice), cudaErrorInvalidValue);
   EXPECT_EQ(cudaMemcpy(many.data(), device_ + 1, 8, cudaMemcpyDeviceToHost), cudaErrorInvalidValue);
@@ -130,7 +130,7 @@ TEST_F(Runtime, CopiesOutsideOfAnAllocationAreRefused) {
   EXPECT_EQ(cudaGetLastError(), cudaSuccess);
 }
 
-TEST_F(Runtime, MemoryIsFullOfNaNAndFinite) {
+TEST_F(Runtime, MemoryStartsAsNaNAndIsLimited) {
   int content = 0;
   EXPECT_EQ(cudaMemcpy(&content, device_ + 1, sizeof(int), cudaMemcpyDeviceToHost), cudaSuccess);
   EXPECT_EQ(content, -1);
@@ -150,10 +150,10 @@ TEST_F(Runtime, TheHostCannotTouchDeviceMemory) {
       { *static_cast<volatile int*>(device_) = 1; }, "host code touches device memory at 0x.*, 0 bytes into an allocation of 8 bytes");
 }
 
-TEST_F(Runtime, AnErrorOfAKernelStays) {
+TEST_F(Runtime, KernelErrorsAreSticky) {
   print_findings(false);
   const BugData data{reinterpret_cast<float*>(device_)};
-  start_partial_warp(data, 40);  // writes far behind the allocation
+  start_partial_warp(data, 40);  // writes far past the allocation
   EXPECT_EQ(cudaGetLastError(), cudaSuccess);
   EXPECT_EQ(cudaDeviceSynchronize(), cudaErrorIllegalAddress);
   EXPECT_EQ(cudaGetLastError(), cudaErrorIllegalAddress);
@@ -165,7 +165,7 @@ TEST_F(Runtime, AnErrorOfAKernelStays) {
   print_findings(true);
 }
 
-TEST_F(Runtime, SharedMemoryBeyond48KiBIsAskedFor) {
+TEST_F(Runtime, SharedMemoryBeyond48KiBNeedsOptIn) {
   void* floats = nullptr;
   ASSERT_EQ(cudaMalloc(&floats, 32 * sizeof(float)), cudaSuccess);
   const BugData data{static_cast<float*>(floats)};
@@ -178,7 +178,7 @@ TEST_F(Runtime, SharedMemoryBeyond48KiBIsAskedFor) {
   EXPECT_EQ(cudaFree(floats), cudaSuccess);
 }
 
-TEST_F(Runtime, EagerStreamsAreNotLate) {
+TEST_F(Runtime, EagerStreamsExecuteImmediately) {
   settings().eager_streams = true;
   EXPECT_EQ(set(3, streams_[0]), cudaSuccess);
   EXPECT_EQ(fetch(streams_[1]), cudaSuccess);
@@ -186,7 +186,7 @@ TEST_F(Runtime, EagerStreamsAreNotLate) {
   settings().eager_streams = false;
 }
 
-TEST_F(Runtime, RefusesWhatItHasNot) {
+TEST_F(Runtime, RejectsUnsupportedFeatures) {
   void* pointer = nullptr;
   EXPECT_EQ(cudaMallocManaged(&pointer, 4, cudaMemAttachGlobal), cudaErrorNotSupported);
   EXPECT_EQ(cudaSetDevice(1), cudaErrorInvalidDevice);
@@ -209,14 +209,13 @@ TEST(RuntimeSettings, NoDeviceAndOldDriver) {
   (void)cudaGetLastError();
 }
 
-TEST(RuntimeSettings, WrongValuesAreRefused) {
+TEST(RuntimeSettings, InvalidValuesAreRejected) {
   Settings s;
   EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "random:7"), "");
   EXPECT_EQ(s.seed, 7u);
   EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "backwards"),
-            "SKEWBENCH_CUDA_ORDER=backwards: it must be forward, reversed or random:SEED");
-  EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "random:"),
-            "SKEWBENCH_CUDA_ORDER=random:: it must be forward, reversed or random:SEED");
+            "SKEWBENCH_CUDA_ORDER=backwards: expected forward, reversed or random:SEED");
+  EXPECT_EQ(apply_setting(s, "SKEWBENCH_CUDA_ORDER", "random:"), "SKEWBENCH_CUDA_ORDER=random:: expected forward, reversed or random:SEED");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_THREADS", "0"), "");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_CHECKS", "yes"), "");
   EXPECT_NE(apply_setting(s, "SKEWBENCH_CUDA_DRIVER", "12"), "");

@@ -1,5 +1,5 @@
-// Races in shared memory that a barrier of the block or a __syncwarp() would prevent, and those where order reaches only some threads of a
-// block: masks that name a part of a warp, and named barriers.
+// Races in shared memory that a block barrier or __syncwarp() would prevent. Also covers synchronisation of only some threads, by partial
+// masks and named barriers.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -36,9 +36,9 @@ BUG(write_then_write, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 byt
   data[t] = s[0];
 }
 
-// The lanes of a warp may store the same value by one instruction; two warps may not, nor lanes different values.
+// Lanes of one warp may store the same value in one instruction. Two warps, or different values, are a race.
 BUG(write_the_same, 1, kBlock, cudaErrorLaunchFailure, "race: a write of 4 bytes of shared memory at offset 0", "a write by thread (") {
-  __shared__ volatile float s[1];  // or the compiler sees that every thread knows the value
+  __shared__ volatile float s[1];  // volatile keeps the compiler from forwarding the value
   if (kBug || threadIdx.x < 32) s[0] = 1;
   __syncthreads();
   data[threadIdx.x] = s[0];
@@ -81,7 +81,7 @@ BUG(warp_collective_for_a_block, 1, kBlock, cudaErrorLaunchFailure, "race: a ", 
   data[t] = sum + s[kBug ? kBlock - 1 - t : t ^ 1];
 }
 
-// Every thread reads the word before one of them writes it: 94 forward, 1 reversed are the last ones to go on after the barrier.
+// Every thread reads the word before one writes it. The last to resume after the barrier is 94 in forward order and 1 in reversed.
 template <bool kBug, unsigned writer>
 __global__ void broadcast_then_write(float* data) {
   __shared__ float s[1];
@@ -93,7 +93,7 @@ __global__ void broadcast_then_write(float* data) {
   data[threadIdx.x] = value;
 }
 
-// The second round of a loop overwrites what others still read in the first one.
+// The second iteration overwrites data that other threads are still reading in the first.
 BUG(loop_without_second_barrier, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of shared memory") {
   __shared__ float s[kBlock];
   const int t = static_cast<int>(threadIdx.x);
@@ -116,7 +116,7 @@ BUG(sixteen_bytes, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of shared mem
   data[t] = reinterpret_cast<const float*>(s)[4 * (kBlock - 1 - t) + 3];
 }
 
-// Threads that have returned are past every barrier, and what they wrote is there.
+// Returned threads count as having passed every barrier, and their writes are visible.
 BUG(some_have_returned, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of shared memory") {
   __shared__ float s[kBlock];
   clear(s);
@@ -127,7 +127,7 @@ BUG(some_have_returned, 1, kBlock, cudaErrorLaunchFailure, "race: a ", "of share
   data[t] = s[kBlock - 1 - t];
 }
 
-// --- order of some threads
+// --- partial synchronisation
 
 BUG(half_of_a_warp, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[32];
@@ -138,8 +138,8 @@ BUG(half_of_a_warp, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of sh
   data[t] = s[kBug ? t ^ 16 : t ^ 1];
 }
 
-// Lane 0 tells lane 1, and lane 1 tells lane 2; the other way round lane 1 has nothing to tell yet.
-BUG(from_hand_to_hand, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+// Lane 0 synchronises with lane 1, then lane 1 with lane 2. In the opposite order, lanes 0 and 2 stay unordered.
+BUG(transitive_order, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[1];
   clear(s);
   const unsigned t = threadIdx.x;
@@ -150,7 +150,7 @@ BUG(from_hand_to_hand, 1, 32, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of
   if (t == 2) data[1] = s[0];
 }
 
-// A half-warp's order, passed on to the other warps by a barrier of the block.
+// A block barrier extends a half-warp's ordering to the other warps.
 BUG(half_then_block, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[64];
   clear(s);
@@ -165,7 +165,7 @@ BUG(half_then_block, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of s
 
 constexpr int kFull = 1, kEmpty = 2;
 
-// Warp 0 writes, warp 1 reads, for several rounds. `kBug`: warp 0 writes before it is told that it may write again.
+// Warp 0 writes and warp 1 reads, for several rounds. With `kBug`, warp 0 writes again before warp 1 signals.
 BUG(producer_and_consumer, 2, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
@@ -186,7 +186,7 @@ BUG(producer_and_consumer, 2, 64, cudaErrorLaunchFailure, "race: a ", "of 4 byte
   if (threadIdx.x >= 32) data[128 + 32 * blockIdx.x + lane] = sum;
 }
 
-// The producer does not say that it has written.
+// The producer does not signal that it has written.
 BUG(consumer_does_not_wait, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
@@ -202,8 +202,8 @@ BUG(consumer_does_not_wait, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 byt
   }
 }
 
-// bar.arrive tells others, and learns nothing.
-BUG(arrival_learns_nothing, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
+// bar.arrive releases but does not acquire.
+BUG(arrive_does_not_acquire, 1, 64, cudaErrorLaunchFailure, "race: a ", "of 4 bytes of shared memory", "by thread (", "shared_races.cu:") {
   __shared__ float s[32];
   clear(s);
   const unsigned lane = threadIdx.x % 32;

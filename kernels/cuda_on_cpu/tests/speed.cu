@@ -1,4 +1,4 @@
-// The convolution of speed.h as kernels: one output or four a thread.
+// Kernels for the convolution in speed.h, with one or four outputs per thread.
 #include "kernels/cuda_on_cpu/tests/speed.h"
 
 namespace skewbench::cuda_on_cpu {

@@ -1,4 +1,4 @@
-// A convolution whose loops run twice: in a kernel, and in C++. Only speed_main.cc uses it.
+// A convolution that compiles both as a kernel and as plain C++. Only speed_main.cc uses it.
 #pragma once
 
 #include <cmath>
@@ -7,7 +7,7 @@
 
 #if defined(__CUDACC__)
 #define ON_BOTH __host__ __device__
-#define LOOP _Pragma("unroll 1")  // what g++ does not unroll is not unrolled by nvcc either
+#define LOOP _Pragma("unroll 1")  // g++ does not unroll these loops, so nvcc must not either
 #else
 #define ON_BOTH
 #define LOOP
@@ -23,7 +23,7 @@ struct Convolution {
   float* y;
 };
 
-/// `channels` neighbouring outputs from channel k on: as many chains of multiply-adds over r, s, c, and each value of x is used by all.
+/// Computes `channels` adjacent outputs from channel k. Each is a multiply-add chain over r, s, c, and all reuse each value of x.
 template <int channels>
 ON_BOTH inline void convolve(const Convolution& a, int32_t image, int32_t p, int32_t q, int32_t k) {
   float sums[channels] = {};
@@ -37,7 +37,7 @@ ON_BOTH inline void convolve(const Convolution& a, int32_t image, int32_t p, int
   for (int i = 0; i < channels; ++i) a.y[((image * a.h + p) * a.w + q) * a.k + k + i] = sums[i];
 }
 
-KERNEL void convolve_one(Convolution a);  ///< output a thread
+KERNEL void convolve_one(Convolution a);  ///< one output per thread
 KERNEL void convolve_four(Convolution a);
 
 }  // namespace skewbench::cuda_on_cpu

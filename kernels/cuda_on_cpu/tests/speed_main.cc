@@ -1,7 +1,7 @@
-// make bench-cuda-on-cpu: how fast translated kernels are beside the same loops in C++, checks switched off.
+// make bench-cuda-on-cpu: times translated kernels against the same loops in C++, with checks off.
 //
-// Both compute the same convolution, to the bit, on one core, turn by turn; the time is the processor's, not the clock's, so that other
-// programs count little. Exit code 1 where a median ratio is below a half or a result differs.
+// Both compute the same convolution bit for bit, alternating on one core. CPU time is measured to limit the effect of other programs. The
+// exit code is 1 if a median speed ratio is below 0.5 or the results differ.
 #include <fmt/format.h>
 
 #include <algorithm>

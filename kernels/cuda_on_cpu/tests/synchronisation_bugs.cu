@@ -1,5 +1,4 @@
-// Barriers that not every thread of a block reaches, or not in the way that the others do; masks of warp operations that name the wrong
-// lanes; loops that never end.
+// Barriers that threads skip or use inconsistently, wrong masks in warp operations, and infinite loops.
 #include "kernels/cuda_on_cpu/tests/bugs.h"
 
 namespace skewbench::cuda_on_cpu {
@@ -7,8 +6,8 @@ namespace {
 
 __device__ void sync_unaligned(int barrier) { asm volatile("barrier.sync %0;" ::"r"(barrier) : "memory"); }
 
-// Warp 1 waits for warp 0 in vain; warp 0 waits for a lane that waits at the barrier.
-BUG(barrier_and_collective, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 threads that have not returned waits",
+// Warp 1 waits at the barrier for warp 0, which waits in a collective for a lane that is at the barrier.
+BUG(barrier_and_collective, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads is waiting",
     "31 threads (first thread (0,0,0)) in a warp operation of warp 0 with mask 0xffffffff", "1 thread (thread (3,0,0)) at barrier 0",
     "32 threads (first thread (32,0,0)) at barrier 0") {
   if (threadIdx.x == 3 || !kBug) __syncthreads();
@@ -30,7 +29,7 @@ BUG(barrier_in_both_branches, 1, 64, cudaErrorLaunchFailure, "divergent barrier:
 }
 
 // Without .aligned the branches of a warp may differ.
-BUG(unaligned_in_both_branches, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 threads",
+BUG(unaligned_in_both_branches, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads",
     "32 threads (first thread (0,0,0)) at barrier 0", "32 threads (first thread (16,0,0)) at barrier 1") {
   if (threadIdx.x % 32 < 16) {
     data[threadIdx.x] = 1;
@@ -41,24 +40,24 @@ BUG(unaligned_in_both_branches, 1, 64, cudaErrorLaunchTimeout, "deadlock: each o
   }
 }
 
-BUG(different_barriers, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 threads", "32 threads (first thread (0,0,0)) at barrier 1",
-    "32 threads (first thread (32,0,0)) at barrier 2") {
+BUG(different_barriers, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads",
+    "32 threads (first thread (0,0,0)) at barrier 1", "32 threads (first thread (32,0,0)) at barrier 2") {
   sync(kBug && threadIdx.x >= 32 ? 2 : 1, 64);
   data[threadIdx.x] = 1;
 }
 
-BUG(count_is_no_multiple_of_32, 1, 64, cudaErrorIllegalInstruction, "a barrier for 48 threads: the count must be a multiple of 32") {
+BUG(count_is_not_a_multiple_of_32, 1, 64, cudaErrorIllegalInstruction, "a barrier for 48 threads: the count must be a multiple of 32") {
   sync(1, kBug ? 48 : 64);
   data[threadIdx.x] = 1;
 }
 
-BUG(counts_differ, 1, 96, cudaErrorLaunchFailure, "barrier 1 is waited for with a count of ", "others did with ") {
+BUG(counts_differ, 1, 96, cudaErrorLaunchFailure, "barrier 1 is used with a count of ", "other threads used ") {
   if (threadIdx.x < 64 || !kBug) sync(1, 96);
   else sync(1, 64);
   data[threadIdx.x] = 1;
 }
 
-BUG(more_than_there_are, 1, 64, cudaErrorLaunchFailure, "a barrier for 96 threads in a block of 64: it can never complete") {
+BUG(count_exceeds_block, 1, 64, cudaErrorLaunchFailure, "a barrier for 96 threads in a block of 64: it can never complete") {
   sync(1, kBug ? 96 : 64);
   data[threadIdx.x] = 1;
 }
@@ -75,8 +74,8 @@ BUG(arrives_twice, 1, 64, cudaErrorLaunchFailure, "the thread arrives at barrier
   data[threadIdx.x] = 1;
 }
 
-// A thread that has returned does not count where all threads are meant; with a count it is missing.
-BUG(one_warp_has_returned, 1, 96, cudaErrorLaunchTimeout, "deadlock: each of the 64 threads",
+// A full-block barrier ignores returned threads. A barrier with an explicit count still waits for them.
+BUG(one_warp_has_returned, 1, 96, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads",
     "64 threads (first thread (0,0,0)) at barrier 0") {
   if (threadIdx.x >= 64) return;
   if (kBug) sync(0, 96);
@@ -84,8 +83,8 @@ BUG(one_warp_has_returned, 1, 96, cudaErrorLaunchTimeout, "deadlock: each of the
   data[threadIdx.x] = 1;
 }
 
-// Half of the block goes round once more.
-BUG(loops_of_different_length, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 threads",
+// Half of the block runs one extra iteration.
+BUG(loops_of_different_length, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of the 64 remaining threads",
     "32 threads (first thread (0,0,0)) at barrier 0", "32 threads (first thread (32,0,0)) at barrier 2") {
   const int rounds = kBug && threadIdx.x < 32 ? 4 : 3;
   for (int i = 0; i < rounds; ++i) {
@@ -96,9 +95,8 @@ BUG(loops_of_different_length, 1, 64, cudaErrorLaunchTimeout, "deadlock: each of
   sync(2, 64);
 }
 
-// Waits for what another block would write later, or another thread of the block.
-BUG(waits_for_another_block, 2, 64, cudaErrorLaunchTimeout, "has run for", "seconds of processor time and has not ended",
-    "thread (0,0,0)") {
+// Spins on a value that another block or thread would write only later.
+BUG(waits_for_another_block, 2, 64, cudaErrorLaunchTimeout, "has run for", "seconds of CPU time without finishing", "thread (0,0,0)") {
   auto* const flag = reinterpret_cast<unsigned*>(data + 1024);
   if (threadIdx.x == 0) {
     atomicAdd(flag, 1u);
@@ -107,7 +105,7 @@ BUG(waits_for_another_block, 2, 64, cudaErrorLaunchTimeout, "has run for", "seco
   data[64 * blockIdx.x + threadIdx.x] = 1;
 }
 
-BUG(waits_with_a_barrier, 1, 64, cudaErrorLaunchTimeout, "has run for", "seconds of processor time and has not ended") {
+BUG(waits_with_a_barrier, 1, 64, cudaErrorLaunchTimeout, "has run for", "seconds of CPU time without finishing") {
   __shared__ int rounds;
   if (threadIdx.x == 0) rounds = 0;
   __syncthreads();
@@ -122,15 +120,15 @@ BUG(waits_with_a_barrier, 1, 64, cudaErrorLaunchTimeout, "has run for", "seconds
 
 // --- masks
 
-// A mask may name lanes that have returned, but they have no value.
+// A mask may include returned lanes, but they provide no value.
 BUG(reads_a_lane_that_has_returned, 1, 32, cudaErrorLaunchFailure, "a shuffle reads lane 20, which has returned",
     "synchronisation_bugs.cu:") {
   if (threadIdx.x >= 20) return;
   data[threadIdx.x] = __shfl_sync(~0u, data[threadIdx.x], kBug ? 20 : 19);
 }
 
-// Tensor cores need all lanes. One returns while the others wait for it already, or before they do.
-BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure, "a matrix operation needs all 32 lanes of a warp, and lane 7 has returned") {
+// Tensor cores need all lanes. One lane returns, either before or after the others start waiting.
+BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure, "a matrix operation needs all 32 lanes of a warp, but lane 7 has returned") {
   if (kBug && threadIdx.x == 7) return;
   float d[4];
   asm volatile("mma.sync.aligned.m16n8k8.row.col.f32.f16.f16.f32 {%0, %1, %2, %3}, {%4, %4}, {%4}, {%5, %5, %5, %5};"
@@ -140,7 +138,7 @@ BUG(a_lane_returns_before_mma, 1, 32, cudaErrorLaunchFailure, "a matrix operatio
 }
 
 BUG(lanes_do_not_exist_for_ldmatrix, 1, 40, cudaErrorLaunchFailure, "a matrix operation needs all 32 lanes",
-    ", and lane 8 does not exist") {
+    ", but lane 8 does not exist") {
   __shared__ alignas(16) float s[32];
   if (threadIdx.x < 32) s[threadIdx.x] = data[threadIdx.x];
   __syncthreads();
@@ -155,7 +153,7 @@ BUG(leaves_out_the_caller, 1, 32, cudaErrorLaunchFailure, "the mask 0x000000fe o
   data[threadIdx.x] = 1;
 }
 
-BUG(different_masks, 1, 32, cudaErrorLaunchFailure, "lanes of a warp name different masks: this one 0xffffff", "0xfffffffe", "0xffffffff") {
+BUG(different_masks, 1, 32, cudaErrorLaunchFailure, "lanes of a warp use different masks: this one 0xffffff", "0xfffffffe", "0xffffffff") {
   data[threadIdx.x] = static_cast<float>(__ballot_sync(kBug && threadIdx.x >= 4 ? 0xFFFFFFFEu : ~0u, 1));
 }
 
@@ -163,14 +161,14 @@ BUG(reads_a_lane_outside, 1, 32, cudaErrorLaunchFailure, "a shuffle reads lane 1
   if (threadIdx.x < 16) data[threadIdx.x] = __shfl_sync(0xFFFFu, data[threadIdx.x], kBug ? 16 : 15);
 }
 
-// Some lanes have an operation of their own while the others wait: no bug.
+// It is valid for some lanes to run their own collective while the others wait.
 BUG(one_after_the_other, 1, 32, cudaErrorLaunchFailure, "0x00000038") {
   float value = data[threadIdx.x];
   if (threadIdx.x == 3 || threadIdx.x == 4) value = __shfl_xor_sync(kBug ? 0x38u : 0x18u, value, 7);
   data[threadIdx.x] = value + __shfl_xor_sync(~0u, value, 1);
 }
 
-// 40 threads, or more that return: the second warp has eight lanes, and a full mask means these.
+// Only 40 threads take part, so a full mask in the second warp means its eight active lanes.
 __global__ void partial_warp(float* data) {
   const unsigned t = threadIdx.x;
   if (t >= 40) return;

@@ -1,5 +1,4 @@
-// The translator: what the parser makes of each construct that nvcc writes; that whatever is not known stops it, with the line, the name
-// and the kernel; which places of a kernel mutants change, and how.
+// Tests that the translator parses each construct that nvcc emits, and rejects unknown ones with the line, name and kernel.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -11,7 +10,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-constexpr int kLineOfBody = 13;  ///< of the first line of `body` below
+constexpr int kLineOfBody = 13;  ///< line at which `body` starts in kernel_text()
 
 /// A kernel "k" with one parameter of 64 bits and registers %p0-3, %rs0-3, %r0-7, %rd0-7, %f0-7, %fd0-3.
 std::string kernel_text(const std::string& body, const std::string& before = "") {
@@ -24,7 +23,7 @@ std::string kernel_text(const std::string& body, const std::string& before = "")
 
 std::string translated(const std::string& text) { return translate(parse(text, "k.ptx")); }
 
-/// What stops the translation, or "".
+/// Returns the translation error, or "".
 std::string error_of(const std::string& text) {
   try {
     translated(text);
@@ -109,7 +108,7 @@ TEST(PtxParser, SourceLinesAreTheInnermostOnes) {
   const auto origin = [&](size_t i) { return std::pair{kernel.statements.at(i).origin.file, kernel.statements.at(i).origin.line}; };
   EXPECT_EQ(origin(0), (std::pair{1u, 33u}));
   EXPECT_EQ(origin(1), (std::pair{2u, 22u}));
-  EXPECT_EQ(origin(2), (std::pair{2u, 22u}));  // line 0 belongs to no line: the one before goes on
+  EXPECT_EQ(origin(2), (std::pair{2u, 22u}));  // line 0 keeps the previous source line
 }
 
 TEST(PtxParser, FilesMayComeLastAndDebugSectionsAreSkipped) {
@@ -121,7 +120,7 @@ TEST(PtxParser, FilesMayComeLastAndDebugSectionsAreSkipped) {
   EXPECT_EQ(module.files.at(2), "c.h");
 }
 
-TEST(PtxParser, BlocksHaveNamesOfTheirOwn) {
+TEST(PtxParser, BlocksHaveTheirOwnScope) {
   const Function kernel = parsed_kernel(
       "{ .reg .u32 x; .reg .pred q; mov.u32 x, 1; DONE: bra DONE; }\n{ .reg.f32 x; mov.f32 x, 0f00000000; { bra DONE; } DONE: }\nDONE: bra "
       "DONE;");
@@ -135,7 +134,7 @@ TEST(PtxParser, BlocksHaveNamesOfTheirOwn) {
   EXPECT_NE(s.at(5).name, s.at(6).name);
 }
 
-TEST(PtxParser, TablesOfBranches) {
+TEST(PtxParser, JumpTables) {
   const Function kernel = parsed_kernel("TABLE: .branchtargets A, B;\nbrx.idx %r1, TABLE;\nA:\nB:");
   EXPECT_EQ(kernel.statements.at(0).kind, Statement::Kind::targets);
   ASSERT_EQ(kernel.statements.at(0).operands.size(), 2u);
@@ -164,7 +163,7 @@ TEST(PtxParser, VariablesAndTheirInitialValues) {
   EXPECT_EQ(v[5].bytes(), 64u);
 }
 
-TEST(PtxParser, HeadsOfFunctions) {
+TEST(PtxParser, FunctionSignatures) {
   const Module module = parse(
       ".extern .func (.param .b32 r) vprintf (.param .b64 a, .param .b64 b);\n"
       ".entry bounded(.param .align 8 .b8 s[24], .param .u64 .ptr .global .align 4 p) .maxntid 16, 8, 1 .minnctapersm 2 { ret; }\n"
@@ -181,7 +180,7 @@ TEST(PtxParser, HeadsOfFunctions) {
   EXPECT_FALSE(module.functions.at(2).entry);
 }
 
-// --- what is not known
+// --- unsupported input
 
 TEST(PtxUnknown, TheMessageHasFileLineNameKernelAndText) {
   EXPECT_EQ(error_of(kernel_text("mov.u32 %r1, 1;\nwgmma.fence.sync.aligned;")),
@@ -230,15 +229,15 @@ TEST(PtxUnknown, OperandsOfKnownInstructions) {
                              {"mov.u32 %r1, %envreg3;", "unknown special register '%envreg3'"},
                              {"mov.u64 %rd1, nowhere;", "unknown name 'nowhere'"},
                              {"add.s64 %rd1, %r2, %rd3;", "narrower"},
-                             {"add.s32 %r1, %p1, %r2;", "a predicate and a number mixed"},
-                             {"mov.u32 %p1, 1;", "a predicate and a number mixed"},
-                             {"add.f32 %f1, %fd1, %f2;", "another width"},
-                             {"ld.global.v2.f32 {%f1, %f2, %f3}, [%rd1];", "a vector of another length"},
+                             {"add.s32 %r1, %p1, %r2;", "mismatch of predicate and number"},
+                             {"mov.u32 %p1, 1;", "mismatch of predicate and number"},
+                             {"add.f32 %f1, %fd1, %f2;", "wrong width"},
+                             {"ld.global.v2.f32 {%f1, %f2, %f3}, [%rd1];", "wrong vector length"},
                              {"cp.async.cg.shared.global [%r1], [%rd1], 8;", "unknown form of operands"},
                              {"ld.global.L2::cache_hint.u32 %r1, [%rd1];", "unknown form of operands"},
                              {"setp.lt.and.s32 %p1, %r1, %r2;", "unknown form of operands"},
                              {"call.uni malloc, (%rd1);", "unknown form of argument"},
-                             {"call.uni malloc;", "call of the unknown function 'malloc'"},
+                             {"call.uni malloc;", "call to unknown function 'malloc'"},
                              {"call.uni (%r1), %rd1, (%r2);", "unknown form of"},
                              {"brx.idx %r1, 5;", "unknown table"}})
     expect_stopped(wrong);
@@ -270,10 +269,10 @@ TEST(PtxUnknown, ConstructsOfAModule) {
   }
 }
 
-TEST(PtxUnknown, TextThatEndsTooEarly) {
+TEST(PtxUnknown, TruncatedText) {
   EXPECT_NE(error_of(".entry k() { mov.u32").find("k.ptx:1: "), std::string::npos);
-  EXPECT_NE(error_of(".entry k() { ret;").find("does not end"), std::string::npos);
-  EXPECT_NE(error_of(".section .debug_str { ").find("does not end"), std::string::npos);
+  EXPECT_NE(error_of(".entry k() { ret;").find("unterminated"), std::string::npos);
+  EXPECT_NE(error_of(".section .debug_str { ").find("unterminated"), std::string::npos);
 }
 
 TEST(PtxEmitter, RecordsSourceLocations) {

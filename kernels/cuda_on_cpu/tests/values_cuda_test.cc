@@ -1,5 +1,5 @@
-// Every instruction that computes a value against its formula in the lists of instructions.h, for all combinations of edge values; and
-// that every instruction that the translator claims to know is executed by some test.
+// Compares every value-computing instruction with its formula (instructions.h) on all combinations of edge values. Also checks that the
+// tests execute every supported instruction.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -15,7 +15,7 @@
 #include "kernels/cuda_on_cpu/translator/patterns.h"
 #include "kernels/cuda_on_cpu/translator/translate.h"
 
-// The formula for a half is written with the names of the pair's operands.
+// Formulas for one half reuse the operand names of the pair.
 #pragma GCC diagnostic ignored "-Wshadow"
 
 namespace skewbench::cuda_on_cpu {
@@ -27,7 +27,7 @@ struct Case {
   const char* text;
   const char* result;  ///< name of its type
   Bits (*formula)(const Bits* operands);
-  Values operands[kOperands] = {Values::count, Values::count, Values::count, Values::count};  ///< count: none
+  Values operands[kOperands] = {Values::count, Values::count, Values::count, Values::count};  ///< count means unused
 };
 
 #define A_(A) [[maybe_unused]] const A a = from_bits<A>(in[0]);
@@ -82,7 +82,7 @@ std::vector<Bits> bits_of_all(const std::vector<f64>& values) {
   return list;
 }
 
-/// Of two values that are `width` apart.
+/// Packs the halves into pairs.
 std::vector<Bits> pairs(const std::vector<Bits>& halves, size_t step) {
   std::vector<Bits> list;
   for (size_t i = 0; i < halves.size(); ++i) list.push_back(halves[i] << 16 | halves[(i * step + 7) % halves.size()]);
@@ -224,7 +224,7 @@ std::vector<Bits> edges(Values values) {
   return {};
 }
 
-/// The first two operands go through all pairs, the others through a mixture.
+/// The first two operands cover all pairs of edge values. The others get a mixture.
 std::vector<Bits> operands() {
   std::vector<Bits> all;
   for (int values = 0; values < static_cast<int>(Values::count); ++values) {
@@ -249,7 +249,7 @@ bool both_nan(const std::string& type, Bits a, Bits b) {
   return type.ends_with("f16") && nan(a) && nan(b);
 }
 
-/// The payload of a NaN is not compared: PTX leaves it open.
+/// NaN payloads are ignored because PTX leaves them unspecified.
 bool agree(const std::string& type, Bits a, Bits b) {
   if (a == b) return true;
   if (!type.ends_with("f16x2")) return both_nan(type, a, b);
@@ -261,7 +261,7 @@ void check(void (*kernel)(const uint64_t*, uint64_t*), std::span<const Case> cas
   const std::vector<Bits> inputs = operands();
   const Device<Bits> on_device(inputs);
   const std::vector<Bits> outputs =
-      put_out(cases.size() * kCaseThreads, [&](Bits* to) { launch(kernel, kCaseThreads / 128, 128, 0, on_device.get(), to); });
+      output_of(cases.size() * kCaseThreads, [&](Bits* to) { launch(kernel, kCaseThreads / 128, 128, 0, on_device.get(), to); });
   for (size_t i = 0; i < cases.size(); ++i) {
     const Case& one = cases[i];
     size_t wrong = 0;
@@ -285,15 +285,15 @@ TEST(Values, CompareAndConvert) { check(compare_and_convert_cases, kCompareAndCo
 }  // namespace
 }  // namespace skewbench::cuda_on_cpu
 
-// The PTX that nvcc made of this folder's kernels is read again, and each of its instructions matched with the translator's own
-// table. Whatever the table says beyond that (a row, a type, a modifier, a modifier left out) is a claim without a test.
+// Coverage: every instruction in the test kernels' PTX is matched against the translator's table. A row, type, modifier or omitted modifier
+// that never occurs is untested.
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-/// For each row and slot the words that occurred; "" is an optional slot that was left out.
+/// The words seen for each row and slot. "" is an omitted optional slot.
 using Seen = std::map<const Row*, std::vector<std::set<std::string>>>;
 
-/// <build>/cuda/kernels/cuda_on_cpu/tests, from this program's own place, <build>/cuda_on_cpu/tests/kernels/cuda_on_cpu/tests/<name>
+/// <build>/cuda/kernels/cuda_on_cpu/tests, derived from this program's path <build>/cuda_on_cpu/tests/kernels/cuda_on_cpu/tests/<name>
 std::filesystem::path ptx_folder() {
   const std::filesystem::path program = std::filesystem::read_symlink("/proc/self/exe");
   return program.parent_path() / "../../../../../cuda/kernels/cuda_on_cpu/tests";
@@ -320,7 +320,7 @@ void note(const Statement& statement, Seen& seen) {
   }
 }
 
-/// In the kernels whose results a test compares instruction by instruction.
+/// Scans the kernels whose results are checked instruction by instruction.
 Seen seen_in_test_kernels() {
   Seen seen;
   std::set<std::string> names;  // most instructions occur often
@@ -331,7 +331,7 @@ Seen seen_in_test_kernels() {
   return seen;
 }
 
-TEST(Values, EveryInstructionThatIsKnownIsExecuted) {
+TEST(Values, EverySupportedInstructionIsExecuted) {
   const Seen seen = seen_in_test_kernels();
   for (const Row& row : known_instructions()) {
     const auto found = seen.find(&row);

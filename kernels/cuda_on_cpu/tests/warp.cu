@@ -1,12 +1,12 @@
-// Executes every barrier and every collective of a warp that the translator knows, in one block of two warps. Barriers pass a word to the
-// next thread through shared memory, so that one that does not wait shows as a wrong word and as a race.
+// Executes every supported barrier and warp collective in one block of two warps. Threads pass a word through shared memory at each
+// barrier, so a barrier that fails to wait causes a wrong value and a race.
 #include "kernels/cuda_on_cpu/tests/instructions.h"
 
 namespace skewbench::cuda_on_cpu {
 
 #define PUT(value) put<kWarpThreads>(outputs, value)
 
-// Each thread passes 100 * round + its number to the thread before it, with `barrier` before and behind the reading.
+// Each thread passes 100 * round + its index to the previous thread, with a barrier before and after the read.
 #define PASSED(round, ...)                                         \
   {                                                                \
     words[threadIdx.x] = 100 * (round) + threadIdx.x;              \
@@ -30,7 +30,7 @@ __global__ void barriers(uint32_t three, uint32_t count, uint64_t* __restrict__ 
   PASSED(9, "barrier.cta.sync.aligned 7, 64;" : :)
 }
 
-// The first warp writes and goes on, the second one waits for it; the next round waits for the second one to have read.
+// The first warp writes and continues while the second waits for it. The next round waits until the second has read.
 #define PRODUCED(round, text)                           \
   {                                                     \
     if (threadIdx.x < 32) {                             \
@@ -95,7 +95,7 @@ __global__ void reductions(uint32_t from, uint32_t to, uint64_t* __restrict__ ou
     PUT(value);                                                                                                                           \
   }
 
-/// 4 modes, 7 lane operands, clamps of 4 segment widths; then by one half of each warp only.
+/// Covers 4 modes, 7 lane operands and 4 segment widths, then shuffles within half a warp.
 __global__ void shuffles(uint64_t* __restrict__ outputs) {
   for (uint32_t width = 4; width <= 32; width *= 2)
     for (uint32_t lane = 0; lane < 7; ++lane) {
@@ -155,7 +155,7 @@ __global__ void shuffles(uint64_t* __restrict__ outputs) {
   MATCHED("b32", "r", 7, mask) MATCHED("b64", "l", int64_t{7} << 35, mask)
 // clang-format on
 
-/// All lanes, then the odd and the even ones apart. values: one a thread.
+/// Runs with all lanes, then with odd and even lanes separately. `values` has one entry per thread.
 __global__ void collectives(const int32_t* values, uint64_t* __restrict__ outputs) {
   const int32_t value = values[threadIdx.x];
   COLLECTIVES(0xffffffffu, value);
@@ -166,7 +166,7 @@ __global__ void collectives(const int32_t* values, uint64_t* __restrict__ output
   }
 }
 
-/// Lanes leave one after the other in groups of 8; those that remain say who is there, and pass words past a barrier of theirs.
+/// Lanes exit in groups of 8. The remaining ones report the active mask and exchange words across a warp barrier.
 __global__ void lanes(uint64_t* __restrict__ outputs) {
   __shared__ uint32_t words[kWarpThreads];
   const uint32_t lane = threadIdx.x % 32, first = threadIdx.x - lane;

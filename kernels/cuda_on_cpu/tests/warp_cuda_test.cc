@@ -1,4 +1,4 @@
-// Every barrier and every collective of a warp against loops over the lanes.
+// Compares every barrier and warp collective with loops over the lanes.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -13,12 +13,12 @@ namespace {
 
 constexpr size_t kThreads = kWarpThreads;
 
-/// The `results` words a thread that a kernel puts out, compared one after the other.
+/// A kernel's output of `results` words per thread, checked in sequence.
 class Results {
  public:
   template <class Kernel, class... Arguments>
   Results(size_t results, Kernel kernel, Arguments... arguments)
-      : words_(put_out(results * kThreads, [&](Bits* to) { launch(kernel, 1, kThreads, 0, arguments..., to); })) {}
+      : words_(output_of(results * kThreads, [&](Bits* to) { launch(kernel, 1, kThreads, 0, arguments..., to); })) {}
 
   template <class Wanted>
   void expect(const std::string& what, Wanted wanted) {
@@ -40,7 +40,7 @@ TEST(Warp, BarriersOrderABlock) {
     results.expect("barrier", [&](uint32_t thread) { return 100 * round + (thread + 1) % kWarpThreads; });
 }
 
-TEST(Warp, ArrivalsLetOthersGoOn) {
+TEST(Warp, ArrivalsReleaseWaitingThreads) {
   Results results(6, arrivals);
   for (uint32_t round = 0; round < 6; ++round)
     results.expect("arrival", [&](uint32_t thread) { return thread < 32 ? 0 : 100 * round + thread - 32; });
@@ -50,7 +50,7 @@ TEST(Warp, BarriersReduce) {
   for (const auto& [from, to] : {std::pair{0u, 64u}, {0u, 0u}, {5u, 6u}, {0u, 63u}, {31u, 33u}}) {
     Results results(21, reductions, from, to);
     for (int kind = 0; kind < 7; ++kind) {
-      const uint32_t hold = kind == 1 ? kWarpThreads - (to - from) : to - from;  // the second one asks for the opposite
+      const uint32_t hold = kind == 1 ? kWarpThreads - (to - from) : to - from;  // kind 1 negates the predicate
       results.expect("and", [&](uint32_t) { return hold == kWarpThreads; });
       results.expect("or", [&](uint32_t) { return hold > 0; });
       results.expect("popc", [&](uint32_t) { return hold; });
@@ -58,7 +58,7 @@ TEST(Warp, BarriersReduce) {
   }
 }
 
-/// The lane that shfl reads and whether it is in range, as the PTX ISA's pseudocode has it.
+/// The lane that shfl reads and whether it is in range, following the PTX ISA's pseudocode.
 std::pair<uint32_t, bool> source_lane(char mode, int lane, int b, int c) {
   const int bval = b & 0x1f, cval = c & 0x1f, segment = c >> 8 & 0x1f;
   const int max_lane = (lane & segment) | (cval & ~segment), min_lane = lane & segment;
@@ -90,7 +90,7 @@ TEST(Warp, Shuffles) {
 
 using Members = std::vector<uint32_t>;
 
-/// The threads of the warp of `thread` that `mask` names.
+/// Returns the threads that `mask` selects in the warp of `thread`.
 Members members(uint32_t thread, uint32_t mask) {
   Members list;
   for (uint32_t lane = 0; lane < 32; ++lane)
@@ -98,7 +98,7 @@ Members members(uint32_t thread, uint32_t mask) {
   return list;
 }
 
-/// All results of one use of COLLECTIVES; mask(thread) are its members.
+/// Checks all results of one COLLECTIVES expansion. mask(thread) gives the members.
 void expect_collectives(Results& results, const std::vector<int32_t>& values, const std::function<uint32_t(uint32_t)>& mask) {
   const auto lanes_where = [&](uint32_t thread, const auto& holds) {
     uint32_t lanes = 0;
@@ -109,7 +109,7 @@ void expect_collectives(Results& results, const std::vector<int32_t>& values, co
   const auto expect_votes = [&](const std::function<bool(int32_t)>& holds) {
     const auto yes = [&](uint32_t thread) { return lanes_where(thread, holds); };
     results.expect("any", [&](uint32_t thread) { return yes(thread) != 0; });
-    results.expect("all, of the opposite", [&](uint32_t thread) { return yes(thread) == 0; });
+    results.expect("all, negated", [&](uint32_t thread) { return yes(thread) == 0; });
     results.expect("uni", [&](uint32_t thread) { return yes(thread) == 0 || yes(thread) == mask(thread); });
     results.expect("ballot", yes);
   };
@@ -159,7 +159,7 @@ TEST(Warp, CollectivesOfAllLanesAndOfHalfOfThem) {
   EXPECT_EQ(results.taken(), 2 * kEach);
 }
 
-TEST(Warp, LanesThatStay) {
+TEST(Warp, RemainingLanes) {
   Results results(16, lanes);
   const auto mask = [](const auto& wanted) {
     return [=](uint32_t thread) {

@@ -13,7 +13,7 @@ namespace {
 bool in_identifier(char c) { return std::isalnum(static_cast<unsigned char>(c)) || c == '_' || c == '$' || c == '%'; }
 bool is_space(char c) { return std::isspace(static_cast<unsigned char>(c)); }
 
-// Comments become spaces, so that lines keep their numbers. Quotes matter: "//" may stand in a file's name.
+// Replaces comments with spaces to preserve line numbers. Skips quoted text, since a file name may contain "//".
 std::string without_comments(std::string_view text) {
   std::string result(text);
   bool quoted = false;
@@ -106,14 +106,14 @@ uint64_t Cursor::number() {
   uint64_t value = 0;
   const char* const end = digits.data() + digits.size();
   const auto [stop, error] = std::from_chars(digits.data(), end, value, base);
-  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is no number", spelling));
+  if (error != std::errc() || stop != end) fail(fmt::format("'{}' is not a number", spelling));
   return negative ? uint64_t{0} - value : value;
 }
 
 std::string Cursor::quoted() {
   expect('"');
   const size_t end = text_.find('"', at_);
-  if (end == std::string::npos) fail("a quote that does not end");
+  if (end == std::string::npos) fail("unterminated string");
   std::string result = text_.substr(at_, end - at_);
   while (at_ <= end) advance();
   return result;
@@ -129,7 +129,7 @@ std::string Cursor::rest_of_line() {
 void Cursor::skip_block() {
   expect('{');
   for (int depth = 1; depth > 0; advance()) {
-    if (at_ == text_.size()) fail("a block that does not end");
+    if (at_ == text_.size()) fail("unterminated block");
     depth += text_[at_] == '{' ? 1 : text_[at_] == '}' ? -1 : 0;
   }
 }

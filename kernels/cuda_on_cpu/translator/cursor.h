@@ -1,4 +1,4 @@
-// Reads PTX text from front to back: words, numbers, punctuation. Comments are blanked out at the start.
+// Tokeniser for PTX: words, numbers and punctuation. Comments are blanked out on construction.
 #pragma once
 
 #include <cstdint>
@@ -13,20 +13,20 @@ class Cursor {
 
   uint32_t line() const { return line_; }
   bool at_end();                       ///< nothing but spaces follows
-  char next();                         ///< the character behind the spaces, 0 at the end
-  bool take(char wanted);              ///< takes it if it is next
+  char next();                         ///< next non-space character, or 0 at the end
+  bool take(char wanted);              ///< consumes `wanted` if it comes next
   bool take(std::string_view wanted);  ///< the same for several characters
   void expect(char wanted);
 
-  std::string identifier();   ///< [A-Za-z0-9_$%]+, perhaps none
-  std::string directive();    ///< ".align": the word behind the dot
-  std::string opcode_rest();  ///< ".rn.f32" or ".shared::cta", perhaps none
+  std::string identifier();   ///< [A-Za-z0-9_$%]+, or empty
+  std::string directive();    ///< ".align": the word after the dot
+  std::string opcode_rest();  ///< ".rn.f32" or ".shared::cta", or empty
   uint64_t number();          ///< decimal, hexadecimal, octal or binary, with a sign; two's complement
   std::string quoted();       ///< "text", without the quotes
   std::string rest_of_line();
-  void skip_block();  ///< { ... } with all that is in it
+  void skip_block();  ///< skips { ... }, including nested blocks
 
-  size_t position();                              ///< behind the spaces
+  size_t position();                              ///< after skipping spaces
   std::string text_since(size_t position) const;  ///< spaces normalised
 
   [[noreturn]] void fail(const std::string& sentence) const;

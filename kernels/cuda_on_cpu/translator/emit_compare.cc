@@ -16,7 +16,7 @@ std::string ordered_operator(const std::string& comparison) {
   return found == operators.end() ? "" : found->second;
 }
 
-/// Floats: eq ... ge are false if one is NaN, equ ... geu are true. C++'s != is true with a NaN, all others are false.
+/// With a NaN operand, eq ... ge are false and equ ... geu are true. In C++, only != is true for NaN.
 std::string compare_reals(const std::string& comparison, const std::string& a, const std::string& b) {
   if (comparison == "num") return fmt::format("!is_nan({}) && !is_nan({})", a, b);
   if (comparison == "nan") return fmt::format("is_nan({}) || is_nan({})", a, b);
@@ -27,7 +27,7 @@ std::string compare_reals(const std::string& comparison, const std::string& a, c
   return fmt::format("!({})", compare_reals(opposite.at(comparison), a, b));
 }
 
-/// The value of the half of a pair that starts at bit `shift`.
+/// Returns an expression for the half that starts at bit `shift` of a pair.
 std::string half_of(const std::string& pair, int shift) { return fmt::format("F16::value(uint16_t({} >> {}))", pair, shift); }
 
 /// Returns the comparison as a C++ expression.
@@ -76,7 +76,7 @@ void emit_setp_pair(Emitter& emitter, const Instruction& instruction) {
   emitter.line(emitter.assignment(to.parts[0], Type::pred, "low_") + " " + emitter.assignment(to.parts[1], Type::pred, "high_") + " }");
 }
 
-/// set of pairs: in each half 1.0, or all ones
+/// set on pairs: each half is 1.0 or all ones if its comparison holds
 void emit_set_pair(Emitter& emitter, const Instruction& instruction) {
   const std::string a = emitter.value(1, Type::u32), b = emitter.value(2, Type::u32),
                     yes = instruction.type(0) == Type::f16x2 ? "F16::kOne" : "0xffff";

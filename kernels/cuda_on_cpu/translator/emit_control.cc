@@ -19,7 +19,7 @@ void emit_brx(Emitter& emitter, const Instruction& instruction) {
     std::string cases;
     for (size_t i = 0; i < statement.operands.size(); ++i)
       cases += fmt::format("case {}: goto {}; ", i, identifier(statement.operands[i].name));
-    return emitter.line(fmt::format("switch ({}) {{ {}default: stop(thread, {}, \"a branch out of its table\"); }}",
+    return emitter.line(fmt::format("switch ({}) {{ {}default: stop(thread, {}, \"branch index out of range\"); }}",
                                     emitter.value(0, Type::u32), cases, emitter.place()));
   }
   emitter.fail(fmt::format("unknown table '{}'", table));
@@ -51,13 +51,13 @@ void emit_call(Emitter& emitter, const Instruction& instruction) {
     return emitter.line(fmt::format("{}({});", function_name(*name), arguments));
   if (*name == "vprintf") return emitter.line(fmt::format("device_printf({});", arguments));
   if (*name == "__assertfail") return emitter.line(fmt::format("device_assert_failed({}, {});", arguments, emitter.place()));
-  emitter.fail(fmt::format("call of the unknown function '{}'", *name));
+  emitter.fail(fmt::format("call to unknown function '{}'", *name));
 }
 
-// Threads of a block run on one core, one after the other, and what a barrier or a kernel's end orders needs no fence.
+// The threads of a block run sequentially on one core. Ordering by barriers or the end of a kernel needs no fence.
 void emit_nothing(Emitter&, const Instruction&) {}
 
-/// For the race check, which must know what a block can tell others.
+/// The race detector needs fences to track ordering between blocks.
 void emit_fence(Emitter& emitter, const Instruction& instruction) {
   if (!instruction.has("cta")) emitter.line("memory.fence();");
 }

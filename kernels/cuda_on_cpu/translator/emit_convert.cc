@@ -1,4 +1,4 @@
-// Conversions, moves, addresses of other spaces.
+// Conversions, moves, address space casts.
 #include <fmt/format.h>
 
 #include "kernels/cuda_on_cpu/translator/rows.h"
@@ -6,7 +6,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-/// mov.b64 {a, b}, c and mov.b64 c, {a, b}: the first is the lowest.
+/// mov.b64 {a, b}, c and mov.b64 c, {a, b}. The first element is the least significant.
 void emit_pack(Emitter& emitter, const Instruction& instruction) {
   const Operand &to = instruction.operand(0), &from = instruction.operand(1);
   const Type type = instruction.type();

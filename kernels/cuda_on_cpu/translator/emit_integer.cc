@@ -3,7 +3,7 @@
 
 namespace skewbench::cuda_on_cpu::ptx {
 
-// Sums and products wrap around, so they are computed in unsigned types, where C++ says so too.
+// Sums and products are computed in unsigned types, for which C++ defines wraparound.
 std::vector<Row> integer_rows() {
   return {
       {"add (u16|u32|u64|s16|s32|s64)", "U U U", "$1 + $2", nullptr},
@@ -27,7 +27,7 @@ std::vector<Row> integer_rows() {
       {"min (u16|u32|u64|s16|s32|s64)", "T T T", "$1 < $2 ? $1 : $2", nullptr},
       {"max (u16|u32|u64|s16|s32|s64)", "T T T", "$1 > $2 ? $1 : $2", nullptr},
 
-      // Long arithmetic: the carry flag is a variable of the function.
+      // Extended precision. The carry flag is a local variable.
       {"add cc (u32|s32|u64|s64)", "U U U", "add_with_carry($1, $2, 0, carry)", nullptr},
       {"addc cc (u32|s32|u64|s64)", "U U U", "add_with_carry($1, $2, carry, carry)", nullptr},
       {"addc (u32|s32|u64|s64)", "U U U", "$1 + $2 + carry", nullptr},

@@ -9,7 +9,7 @@ namespace {
 /// The elements of a vector operand, which must have `count` of them.
 const std::vector<Operand>& fragment(Emitter& emitter, const Instruction& instruction, size_t operand, size_t count) {
   const Operand& vector = instruction.operand(operand);
-  if (!vector.is(Operand::Kind::vector) || vector.parts.size() != count) emitter.fail("a vector of another length");
+  if (!vector.is(Operand::Kind::vector) || vector.parts.size() != count) emitter.fail("wrong vector length");
   return vector.parts;
 }
 
@@ -80,7 +80,7 @@ std::vector<Row> matrix_rows() {
       {"cp async commit_group", "", nullptr, emit_commit},
       {"cp async wait_group", "x", nullptr, emit_wait},
       {"cp async wait_all", "", nullptr, emit_wait},
-      // Cache policies change no value.
+      // Cache policies do not affect values.
       {"createpolicy fractional (L2::evict_last|L2::evict_normal|L2::evict_first|L2::evict_unchanged) b64", "b64 x?", "0", nullptr},
   };
 }

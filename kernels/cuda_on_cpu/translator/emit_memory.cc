@@ -1,8 +1,8 @@
 // Loads, stores, atomics.
 //
-// Modifiers that change no value here: cache operators and hints (.ca .cg .cs .lu .cv .nc .wb .wt, .L1::*, .L2::*), and
-// .weak .volatile .relaxed .acquire .release .acq_rel with their scopes: the machine executes a block's threads on one core, and
-// its atomics are sequentially consistent. The race check is told of atomic accesses, and that a release begins with a fence.
+// Cache operators and hints (.ca .cg .cs .lu .cv .nc .wb .wt, .L1::*, .L2::*) do not affect values here. Nor do .weak .volatile .relaxed
+// .acquire .release .acq_rel and their scopes, because a block runs on one core and atomics are sequentially consistent. The race detector
+// does distinguish atomic accesses, and treats a release as starting with a fence.
 #include <fmt/format.h>
 
 #include "kernels/cuda_on_cpu/translator/rows.h"
@@ -24,7 +24,7 @@ std::vector<Operand> elements(Emitter& emitter, const Instruction& instruction, 
   const size_t length = vector_length(instruction);
   const Operand& whole = instruction.operand(operand);
   if (length == 1 && !whole.is(Operand::Kind::vector)) return {whole};
-  if (!whole.is(Operand::Kind::vector) || whole.parts.size() != length) emitter.fail("a vector of another length");
+  if (!whole.is(Operand::Kind::vector) || whole.parts.size() != length) emitter.fail("wrong vector length");
   return whole.parts;
 }
 
@@ -51,7 +51,7 @@ std::string joined_elements(Emitter& emitter, const Instruction& instruction) {
   return fmt::format("{}{{{{{}}}}}", accessed(instruction), list);
 }
 
-/// The operand behind the others is a cache policy.
+/// Checks that a trailing cache policy operand is present exactly when L2::cache_hint is.
 void check_policy(Emitter& emitter, const Instruction& instruction) {
   if (instruction.has("L2::cache_hint") != (instruction.operands() == 3)) emitter.fail("unknown form of operands");
 }
@@ -60,7 +60,7 @@ void emit_release(Emitter& emitter, const Instruction& instruction) {
   if ((instruction.has("release") || instruction.has("acq_rel")) && !instruction.has("cta")) emitter.line("memory.fence();");
 }
 
-/// Before a loop of compare-and-swap the old value is read by a plain load: if it is out of date, the loop goes round once more.
+/// The plain load before a compare-and-swap loop is not a race, since a stale value only causes another iteration.
 void emit_ld(Emitter& emitter, const Instruction& instruction) {
   check_policy(emitter, instruction);
   const bool is_atomic = instruction.has("relaxed") || instruction.has("acquire") || emitter.is_swapped(instruction.operand(1));
@@ -87,7 +87,7 @@ void emit_st_param(Emitter& emitter, const Instruction& instruction) {
                            joined_elements(emitter, instruction)));
 }
 
-/// What an atomic operation leaves behind, from the value before (`v`) and its operands (`b`, and `c` of cas).
+/// Returns the expression that an atomic stores, in terms of the old value `v` and the operands `b` and (for cas) `c`.
 std::string updated(const std::string& operation, Type type) {
   if (type == Type::f16 || type == Type::f16x2) return "half_sum<F16>(v, b)";
   if (operation == "add") return "v + b";

@@ -1,9 +1,9 @@
-// Arithmetic of f32, f64 and the types of 16 bits.
+// Arithmetic on f32, f64 and the 16-bit floating-point types.
 #include "kernels/cuda_on_cpu/translator/rows.h"
 
 namespace skewbench::cuda_on_cpu::ptx {
 
-// .ftz and .sat are added by Emitter::emit_expression. Without a rounding, PTX rounds to the nearest.
+// Emitter::emit_expression adds .ftz and .sat. PTX rounds to nearest by default.
 std::vector<Row> real_rows() {
   return {
       {"add [rn] [ftz] [sat] f32", "T T T", "$1 + $2", nullptr},
@@ -48,7 +48,7 @@ std::vector<Row> real_rows() {
       {"copysign f64", "T T T", "__builtin_copysign($2, $1)", nullptr},
       {"testp op:(finite|infinite|number|notanumber|normal|subnormal) (f32|f64)", "pred T", "test_{op}($1)", nullptr},
 
-      // f16, bf16 and pairs of them. What bf16 has on sm_80 only: nvcc makes sums and products of it from fma.
+      // f16, bf16 and their pairs. bf16 covers only sm_80, where nvcc builds sums and products from fma.
       {"add [rn] (f16|f16x2)", "T T T", "half_sum<F16>($1, $2)", nullptr},
       {"add [rn] sat (f16|f16x2)", "T T T", "half_saturated<F16>(half_sum<F16>($1, $2))", nullptr},
       {"sub [rn] (f16)", "T T T", "half_sum<F16>($1, {T}($2 ^ 0x8000u))", nullptr},

@@ -1,4 +1,4 @@
-// Barriers and collectives of a warp.
+// Barriers and warp collectives.
 #include <fmt/format.h>
 
 #include "kernels/cuda_on_cpu/translator/rows.h"
@@ -6,7 +6,7 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-/// Number and thread count of a barrier; count 0: the whole block
+/// Returns a barrier's id and thread count. A count of 0 means the whole block.
 std::string barrier_operands(Emitter& emitter, size_t first, size_t end) {
   return fmt::format("thread, {}, {}", emitter.value(first, Type::u32), end > first + 1 ? emitter.value(first + 1, Type::u32) : "0");
 }
@@ -57,7 +57,7 @@ void emit_vote(Emitter& emitter, const Instruction& instruction) {
   emitter.line("}");
 }
 
-/// match.any.sync d, a, mask and match.all.sync d[|p], a, mask: all members or none, and whether all have the same value
+/// match.any.sync d, a, mask and match.all.sync d[|p], a, mask. For .all, p is whether all values match, and d is the members or 0.
 void emit_match(Emitter& emitter, const Instruction& instruction) {
   const Operand& to = instruction.operand(0);
   const bool pair = to.is(Operand::Kind::pair), any = instruction.has("any");

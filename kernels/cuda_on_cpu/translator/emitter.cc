@@ -54,7 +54,7 @@ void replace_all(std::string& text, const std::string& what, const std::string& 
   for (size_t at = 0; (at = text.find(what, at)) != std::string::npos; at += by.size()) text.replace(at, what.size(), by);
 }
 
-/// Type of a word of Row::operands for this instruction.
+/// Resolves a word of Row::operands to a type for this instruction.
 Type operand_type(const std::string& word, const Instruction& instruction) {
   if (word == "T") return instruction.type();
   if (word == "A") return instruction.type(0);
@@ -97,8 +97,7 @@ std::string function_head(const Function& function) {
   return head + ")";
 }
 
-Emitter::Emitter(KernelContext& context, const Function& function)
-    : context_(context), function_(function), registers_(function) {
+Emitter::Emitter(KernelContext& context, const Function& function) : context_(context), function_(function), registers_(function) {
   for (const Statement& statement : function.statements)
     if (statement.name.starts_with("atom.") && std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
         statement.operands.size() > 1 && statement.operands[1].is(Operand::Kind::address))
@@ -142,7 +141,7 @@ void Emitter::emit_variables() {
   }
 }
 
-/// Generic accesses reach a kernel's parameters only where their address is taken.
+/// Generic accesses can reach a kernel's parameters only if their address is taken.
 void Emitter::emit_parameters() {
   const bool addressed = std::any_of(function_.statements.begin(), function_.statements.end(),
                                      [](const Statement& statement) { return statement.name.starts_with("cvta.param"); });
@@ -151,7 +150,7 @@ void Emitter::emit_parameters() {
   line(fmt::format("declare_local(thread, parameters, {});", parameter_offset(function_, last.name) + last.bytes()));
 }
 
-// Registers start as zero: the PTX leaves them undefined, but a run must be repeatable.
+// PTX leaves registers undefined. They are zeroed here to make runs repeatable.
 void Emitter::emit_registers() {
   std::map<std::string, std::string> lists;
   for (uint32_t i = 0; i < function_.registers.size(); ++i) {
@@ -207,8 +206,8 @@ void Emitter::emit_instruction(const Instruction& instruction, const Row& row) {
   if (statement.guard >= 0) line("}");
 }
 
-// .ftz and .sat of f32 are the same for all instructions: subnormal operands and results are zeros of their sign, the
-// result is clamped to [0, 1].
+// All f32 instructions handle these alike: .ftz flushes subnormal operands and results to signed zero, and .sat clamps the result to [0,
+// 1].
 void Emitter::emit_expression(const Instruction& instruction, const Row& row) {
   const auto words = split(row.operands);
   const bool flushes = instruction.has("ftz");

@@ -1,5 +1,4 @@
-// Writes the C++ of one function of a kernel, statement by statement. The emit functions of the rows (ptx_emit_*.cc) speak
-// to it in terms of operands and types.
+// Generates the C++ for one PTX function, statement by statement. The emit functions in emit_*.cc call it with operands and types.
 #pragma once
 
 #include <cstdint>
@@ -13,11 +12,11 @@
 
 namespace skewbench::cuda_on_cpu::ptx {
 
-/// What the functions of one kernel have in common: the kernel and copies of the device functions that it calls.
+/// State common to a kernel and its copies of the device functions that it calls.
 struct KernelContext {
   const Module& module;
   const Function& kernel;
-  std::map<std::string, uint32_t> shared_offsets;  ///< of its .shared variables, dynamic ones included
+  std::map<std::string, uint32_t> shared_offsets;  ///< .shared variables, including dynamic ones
   uint32_t static_shared_bytes = 0;
   std::unordered_map<std::string, const Variable*> globals;  ///< .global and .const
   std::unordered_map<std::string, const Function*> functions;
@@ -29,21 +28,21 @@ class Emitter {
  public:
   Emitter(KernelContext& context, const Function& function);
 
-  /// The whole function as C++.
+  /// Returns the whole function as C++.
   std::string emit();
 
   // --- for emit functions -----------------------------------------------------------------------------------------
-  /// Operand `i` of the current instruction as a C++ expression of the C++ type of `type`.
+  /// Returns operand `i` of the current instruction as a C++ expression of `type`.
   std::string value(size_t i, Type type);
   std::string value(const Operand& operand, Type type);
-  /// C++ that gives `operand` (a register, or _) the value of `expression`, converted to the C++ type of `type`.
+  /// Returns C++ that converts `expression` to `type` and assigns it to `operand` (a register or _).
   std::string assignment(const Operand& operand, Type type, const std::string& expression);
   void assign(const Operand& operand, Type type, const std::string& expression);
   /// Address operand `i` as a uint64_t, offset included.
   std::string address(size_t i);
   /// Host pointer of an address operand in a function's or kernel's parameters.
   std::string parameter_pointer(const Operand& operand);
-  /// Pointer into the kernel's table of places, to the current instruction.
+  /// Returns an expression that points to the SourceLine of the current instruction.
   std::string place();
   void line(const std::string& code);
 
@@ -77,15 +76,15 @@ class Emitter {
   int place_ = -1;
 };
 
-/// Name of a PTX name in C++.
+/// Converts a PTX name to a C++ identifier.
 std::string identifier(const std::string& name);
 /// C++ literal of the integer type `type` with these bits.
 std::string integer_literal(uint64_t bits, Type type);
-/// Where parameter `name` stands in a kernel's parameter block.
+/// Returns the offset of parameter `name` in a kernel's parameter block.
 uint64_t parameter_offset(const Function& kernel, const std::string& name);
-/// The name of the C++ function that a device function becomes.
+/// Returns the C++ name of a device function.
 std::string function_name(const std::string& name);
-/// Its head without a final ';' or '{'.
+/// Returns a device function's C++ signature, without a trailing ';' or '{'.
 std::string function_head(const Function& function);
 
 }  // namespace skewbench::cuda_on_cpu::ptx

@@ -10,11 +10,11 @@
 namespace skewbench::cuda_on_cpu::ptx {
 namespace {
 
-/// Names of one { } block. Names of an inner block hide those of the outer ones.
+/// The names declared in one { } block. Inner names shadow outer ones.
 struct Scope {
   uint32_t number = 0;  ///< 0: the function's body
   std::unordered_map<std::string, uint32_t> registers;
-  std::unordered_map<std::string, std::string> symbols;  ///< labels and variables, to a name that is unique in the function
+  std::unordered_map<std::string, std::string> symbols;  ///< label or variable -> unique name in the function
 };
 
 class BodyParser {
@@ -55,7 +55,7 @@ class BodyParser {
   uint32_t scope_count_ = 0;
   Origin origin_;
   std::unordered_map<std::string, std::string> labels_;             // "scope/label" to its unique name
-  std::vector<std::pair<size_t, std::vector<uint32_t>>> branches_;  // statements that name labels, and the scopes around them
+  std::vector<std::pair<size_t, std::vector<uint32_t>>> branches_;  // statements that use labels, with their enclosing scopes
 };
 
 void BodyParser::parse_block() {
@@ -63,7 +63,7 @@ void BodyParser::parse_block() {
   scopes_.push_back({.number = scope_count_++, .registers = {}, .symbols = {}});
   while (!cursor_.take('}')) {
     const char first = cursor_.next();
-    if (first == 0) cursor_.fail("a function that does not end");
+    if (first == 0) cursor_.fail("unterminated function");
     if (first == '{') parse_block();
     else if (first == '.') parse_directive();
     else if (!cursor_.take(';')) parse_statement();
@@ -121,7 +121,7 @@ void BodyParser::parse_body_variable(Variable::Space space) {
   cursor_.expect(';');
 }
 
-/// .loc file line column [, function_name label, inlined_at file line column]; line 0 is code that belongs to no line.
+/// .loc file line column [, function_name label, inlined_at file line column]; line 0 marks code without a source line.
 void BodyParser::parse_line_directive() {
   std::istringstream text(cursor_.rest_of_line());
   uint32_t file = 0, line = 0;
@@ -135,7 +135,7 @@ void BodyParser::parse_line_directive() {
 void BodyParser::parse_pragma() {
   const std::string what = cursor_.quoted();
   cursor_.expect(';');
-  // Both are hints to ptxas: not to unroll the loop, and which bytes of the next load anybody uses.
+  // Both are hints to ptxas. They disable unrolling and mark the bytes of the next load that are used.
   if (what != "nounroll" && !what.starts_with("used_bytes_mask "))
     cursor_.fail(fmt::format("unknown pragma '{}' in {}", what, function_.name));
 }
@@ -157,7 +157,7 @@ void BodyParser::parse_statement() {
   }
   const size_t begin = cursor_.position();
   const std::string word = cursor_.identifier();
-  if (word.empty()) cursor_.fail(fmt::format("neither a label nor an instruction in {}", function_.name));
+  if (word.empty()) cursor_.fail(fmt::format("expected a label or an instruction in {}", function_.name));
   const std::string modifiers = cursor_.opcode_rest();
   if (modifiers.empty() && cursor_.next() == ':') return parse_label(word, std::move(statement));
   parse_instruction(std::move(statement), word + modifiers);
@@ -203,7 +203,7 @@ void BodyParser::parse_instruction(Statement statement, std::string word) {
   if (opcode == "bra" || opcode == "brx") remember_scopes();
 }
 
-// A label may stand behind the branch to it, so branches are resolved when the whole body is known.
+// Branches may jump forward, so labels are resolved after the whole body is parsed.
 void BodyParser::resolve_labels(Statement& statement, const std::vector<uint32_t>& scopes) {
   for (Operand& operand : statement.operands) {
     if (!operand.is(Operand::Kind::symbol)) continue;
@@ -259,7 +259,7 @@ Operand BodyParser::parse_address() {
   address.kind = Operand::Kind::address;
   address.parts.push_back(parse_simple_operand());
   Operand& base = address.parts[0];
-  std::swap(address.offset, base.offset);  // a symbol has taken its offset already
+  std::swap(address.offset, base.offset);  // a symbol has already consumed its offset
   if (cursor_.take('+') || cursor_.next() == '-') address.offset = static_cast<int64_t>(cursor_.number());
   cursor_.expect(']');
   return address;
@@ -273,7 +273,7 @@ Operand BodyParser::parse_number() {
                                              {"0D", Operand::Kind::real64, 16}}) {
     if (!cursor_.take(prefix)) continue;
     const std::string hexadecimal = cursor_.identifier();
-    if (hexadecimal.size() != static_cast<size_t>(digits)) cursor_.fail(fmt::format("'{}{}' is no constant", prefix, hexadecimal));
+    if (hexadecimal.size() != static_cast<size_t>(digits)) cursor_.fail(fmt::format("'{}{}' is not a constant", prefix, hexadecimal));
     number.kind = kind;
     number.bits = std::stoull(hexadecimal, nullptr, 16);
     return number;

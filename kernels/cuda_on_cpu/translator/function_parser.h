@@ -1,4 +1,4 @@
-// The part of the parser that reads functions; internal to it.
+// Parses PTX functions. Internal to the parser.
 #pragma once
 
 #include "kernels/cuda_on_cpu/translator/cursor.h"
@@ -6,12 +6,12 @@
 
 namespace skewbench::cuda_on_cpu::ptx {
 
-/// What follows ".global", ".param" ...: alignment, type, name, extent.
+/// Parses the alignment, type, name and extent after ".global", ".param" and so on.
 Variable parse_variable(Cursor& cursor, Variable::Space space);
-/// The end of it alone: "name[8]", as behind the comma of ".param .b32 a, b[8];".
+/// Parses only "name[8]", as after the comma in ".param .b32 a, b[8];".
 void parse_name_and_extent(Cursor& cursor, Variable& variable);
 
-/// What follows ".entry" or ".func": results, name, parameters, directives, and the body where there is one.
+/// Parses the results, name, parameters, directives and optional body after ".entry" or ".func".
 Function parse_function(Cursor& cursor, bool entry, Origin origin);
 
 }  // namespace skewbench::cuda_on_cpu::ptx

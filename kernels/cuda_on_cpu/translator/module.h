@@ -10,12 +10,12 @@
 
 namespace skewbench::cuda_on_cpu::ptx {
 
-/// Where something stands in the PTX, and in the source that nvcc compiled (.loc; line 0 where there is none).
+/// A location in the PTX and in the CUDA source (from .loc; line 0 if unknown).
 struct Origin {
   uint32_t ptx_line = 0;
   uint32_t file = 0;  ///< number of a .file directive
   uint32_t line = 0;
-  uint32_t caller_file = 0, caller_line = 0;  ///< where the function that this line is in was called and inlined; 0: it was not
+  uint32_t caller_file = 0, caller_line = 0;  ///< call site if this code was inlined, otherwise 0
 };
 
 struct Operand {
@@ -58,13 +58,13 @@ struct Statement {
 struct Register {
   std::string name;  ///< as in the file
   Type type = Type::none;
-  uint32_t scope = 0;  ///< number of the { } that declares it; 0: the function's own
+  uint32_t scope = 0;  ///< number of the declaring { } block; 0 is the function body
 };
 
-/// A piece of an initialiser: a value, or the address of a variable.
+/// One element of an initialiser: a value or the address of a variable.
 struct Initial {
   uint64_t bits = 0;
-  std::string symbol;  ///< empty: a value
+  std::string symbol;  ///< empty for a value
   int64_t offset = 0;
 };
 
@@ -72,8 +72,8 @@ struct Variable {
   enum class Space { global, constant, shared, local, parameter };
   Space space = Space::global;
   std::string name;
-  Type type = Type::none;  ///< of an element
-  uint64_t elements = 1;   ///< 0: of unknown length, as dynamic shared memory
+  Type type = Type::none;  ///< element type
+  uint64_t elements = 1;   ///< 0 if unknown, as for dynamic shared memory
   uint32_t align = 1;
   bool external = false;
   std::vector<Initial> initial;

@@ -1,4 +1,4 @@
-// Operands as C++: registers, constants, special registers, addresses; and what is assigned to them.
+// Translates operands (registers, constants, special registers, addresses) and assignments to C++.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -47,11 +47,11 @@ std::string Emitter::value(const Operand& operand, Type type) {
     case Operand::Kind::register_: {
       const Type held = registers_.type(operand.index);
       const std::string& name = registers_.name(operand.index);
-      if ((held == Type::pred) != (type == Type::pred)) fail("a predicate and a number mixed");
+      if ((held == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
       if (held == Type::pred) return operand.negated ? "!" + name : name;
       if (std::string_view(cpp_type(held)) == cpp_type(type)) return name;
       if (is_real(held) || is_real(type)) {
-        if (bits_of(held) != bits_of(type)) fail(fmt::format("operand '{}' of another width", operand.name));
+        if (bits_of(held) != bits_of(type)) fail(fmt::format("operand '{}' has the wrong width", operand.name));
         return fmt::format("bits<{}>({})", cpp_type(type), name);
       }
       if (bits_of(held) < bits_of(type)) fail(fmt::format("operand '{}' narrower than its type", operand.name));
@@ -67,7 +67,7 @@ std::string Emitter::value(const Operand& operand, Type type) {
 }
 
 std::string Emitter::constant(uint64_t bits, Type type, Type wanted) {
-  if (type != Type::none && bits_of(type) != bits_of(wanted)) fail("a constant of another width");
+  if (type != Type::none && bits_of(type) != bits_of(wanted)) fail("constant has the wrong width");
   return is_real(wanted) ? real_literal(bits, wanted) : integer_literal(bits, wanted);
 }
 
@@ -119,7 +119,7 @@ std::string Emitter::symbol_address(const Operand& operand) {
 
 std::string Emitter::address(size_t i) {
   const Operand& operand = statement_->operands[i];
-  if (!operand.is(Operand::Kind::address)) fail("an operand that is no address");
+  if (!operand.is(Operand::Kind::address)) fail("operand is not an address");
   const Operand& base = operand.parts[0];
   const bool narrow = base.is(Operand::Kind::register_) && bits_of(registers_.type(base.index)) == 32;
   const std::string start = narrow ? fmt::format("uint64_t({})", value(base, Type::u32)) : value(base, Type::u64);
@@ -128,7 +128,7 @@ std::string Emitter::address(size_t i) {
 }
 
 std::string Emitter::parameter_pointer(const Operand& operand) {
-  if (!operand.is(Operand::Kind::address)) fail("an operand that is no address");
+  if (!operand.is(Operand::Kind::address)) fail("operand is not an address");
   const Operand& base = operand.parts[0];
   if (base.is(Operand::Kind::register_)) return fmt::format("pointer_to({} + {})", value(base, Type::u64), operand.offset);
   if (!base.is(Operand::Kind::symbol)) fail("unknown form of parameter");
@@ -140,16 +140,16 @@ std::string Emitter::parameter_pointer(const Operand& operand) {
 
 std::string Emitter::assignment(const Operand& operand, Type type, const std::string& expression) {
   if (operand.is(Operand::Kind::sink)) return fmt::format("(void)({});", expression);
-  if (!operand.is(Operand::Kind::register_)) fail("a destination that is no register");
+  if (!operand.is(Operand::Kind::register_)) fail("destination is not a register");
   const Type held = registers_.type(operand.index);
   const std::string& name = registers_.name(operand.index);
-  if ((held == Type::pred) != (type == Type::pred)) fail("a predicate and a number mixed");
+  if ((held == Type::pred) != (type == Type::pred)) fail("mismatch of predicate and number");
   if (is_real(held) != is_real(type) || bits_of(held) < bits_of(type)) {
-    if (bits_of(held) != bits_of(type)) fail(fmt::format("destination '{}' of another width", operand.name));
+    if (bits_of(held) != bits_of(type)) fail(fmt::format("destination '{}' has the wrong width", operand.name));
     return fmt::format("{} = bits<{}>({}({}));", name, cpp_type(held), cpp_type(type), expression);
   }
   if (bits_of(held) == bits_of(type)) return fmt::format("{} = {};", name, expression);
-  return fmt::format("{} = {}({});", name, cpp_type(type), expression);  // widened by its sign
+  return fmt::format("{} = {}({});", name, cpp_type(type), expression);  // extended according to its signedness
 }
 
 void Emitter::assign(const Operand& operand, Type type, const std::string& expression) { line(assignment(operand, type, expression)); }

@@ -61,7 +61,7 @@ void parse_global_variable(Cursor& cursor, Module& module, Variable::Space space
   if (cursor.take('=')) parse_initial(cursor, variable.initial);
   cursor.expect(';');
   if (external && space != Variable::Space::shared)
-    cursor.fail(fmt::format("'{}' is defined in another file: separate compilation is not known", variable.name));
+    cursor.fail(fmt::format("'{}' is defined in another file: separate compilation is not supported", variable.name));
   module.variables.push_back(std::move(variable));
 }
 
@@ -80,7 +80,7 @@ Variable parse_variable(Cursor& cursor, Variable::Space space) {
     if (word == "align") {
       variable.align = static_cast<uint32_t>(cursor.number());
       aligned = true;
-    } else if (word == "ptr") {  // of a kernel's parameter: says where it points to, and how that is aligned
+    } else if (word == "ptr") {  // gives the space and alignment of a pointer parameter's target
       if (cursor.take(".global") || cursor.take(".const") || cursor.take(".shared") || cursor.take(".local")) {
       }
       if (cursor.take(".align")) cursor.number();

@@ -1,11 +1,11 @@
-// Which instructions are known: patterns of opcodes, and what an opcode picked from its pattern.
+// Opcode patterns, which define the supported instructions.
 //
 // A pattern is an opcode and its modifiers, in the order in which PTX writes them, separated by spaces:
-//   add              a word that must stand there
-//   (s32|u32)        one of these must stand there
-//   [ftz|sat]        one of these may stand there
-//   round:(rz|rm)    the choice has a name
-// Whatever an instruction has beyond its pattern makes it unknown.
+//   add              a required word
+//   (s32|u32)        a required choice
+//   [ftz|sat]        an optional choice
+//   round:(rz|rm)    a named choice
+// An instruction with any other modifier is unknown.
 #pragma once
 
 #include <string>
@@ -29,14 +29,14 @@ class Pattern {
   const std::string& opcode() const { return slots_[0].alternatives[0]; }
   const std::vector<Slot>& slots() const { return slots_; }
 
-  /// The word taken for each slot, "" for an optional one that is absent; empty where `words` do not match.
+  /// Returns the word matched by each slot ("" for an absent optional one), or an empty vector if `words` do not match.
   std::vector<std::string> match(const std::vector<std::string>& words) const;
 
  private:
   std::vector<Slot> slots_;
 };
 
-/// An instruction with what its pattern says about its modifiers.
+/// An instruction with its matched modifiers.
 class Instruction {
  public:
   Instruction(const Statement& statement, const Pattern& pattern, std::vector<std::string> picks);
@@ -45,9 +45,9 @@ class Instruction {
   const Operand& operand(size_t i) const { return statement_.operands[i]; }
   size_t operands() const { return statement_.operands.size(); }
 
-  bool has(std::string_view word) const;                   ///< among its modifiers
-  const std::string& choice(std::string_view slot) const;  ///< what the slot of this name picked, or ""
-  Type type() const { return types_.back(); }              ///< the last one, or the only one
+  bool has(std::string_view word) const;                   ///< whether it has this modifier
+  const std::string& choice(std::string_view slot) const;  ///< the word matched by the named slot, or ""
+  Type type() const { return types_.back(); }              ///< the last type in the opcode
   Type type(size_t i) const { return types_[i]; }          ///< in the order of the opcode
   size_t types() const { return types_.size(); }
 
@@ -60,20 +60,20 @@ class Instruction {
 
 class Emitter;
 
-/// What the translator knows about one family of instructions.
+/// The translation rule for one family of instructions.
 struct Row {
   const char* pattern;
-  /// How often an operand may occur and as which type it is read; the first is the destination of an expression.
-  /// T the instruction's type, U unsigned of the same width, W twice as wide, V W unsigned, A the first type, or a type's
-  /// name; "x" an operand that only `emit` understands; "?" behind one that may be absent.
+  /// The type of each operand. For an expression, the first is the destination. T is the instruction's type, U its unsigned form, W twice
+  /// as wide, V the unsigned W, and A the first type. A type name is also allowed. "x" is an operand handled only by `emit`. A "?" suffix
+  /// marks an optional operand.
   const char* operands;
-  /// C++ whose value the destination gets: $1, $2 ... are the operands, {T} {U} {W} the C++ types, {name} what the slot
-  /// picked. Null: `emit` writes the statement.
+  /// The C++ expression assigned to the destination. $1, $2 ... are the operands, {T} {U} {W} the C++ types, and {name} the word matched by
+  /// that slot. If null, `emit` generates the statement.
   const char* expression;
   void (*emit)(Emitter& emitter, const Instruction& instruction);
 };
 
-/// All rows, story by story.
+/// Returns the rows of all instruction groups.
 const std::vector<Row>& known_instructions();
 
 }  // namespace skewbench::cuda_on_cpu::ptx

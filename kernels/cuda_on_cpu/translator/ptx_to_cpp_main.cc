@@ -1,7 +1,6 @@
 // ptx_to_cpp FILE.ptx -o FILE.cc
 //
-// Translates what nvcc wrote into C++ that runs on the machine of this folder. What it does not know ends it with exit code 1
-// and the line of the PTX.
+// Translates nvcc's PTX into C++ for the emulator in ../machine. Unsupported input gives exit code 1 and a message with the PTX line.
 #include <cstdio>
 #include <exception>
 #include <fstream>
@@ -27,7 +26,7 @@ bool parse_arguments(const std::vector<std::string>& words, Arguments& into) {
   return !into.from.empty() && !into.to.empty();
 }
 
-// A file that would not change keeps its time, so that a changed translator recompiles only what it changes.
+// An unchanged file keeps its timestamp, so a change to the translator recompiles only the affected output.
 void write_file(const std::string& path, const std::string& text) {
   if (std::ifstream before(path, std::ios::binary); before && ptx::read_file(path) == text) return;
   std::ofstream file(path, std::ios::binary);

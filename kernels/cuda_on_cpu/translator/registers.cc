@@ -16,8 +16,8 @@ Type held_as(Type declared) {
                                                                         : Type::b64);
 }
 
-// %rd12 becomes rd12. A name without a number (or of an inner block) gets its register's number, as no name of ours ends
-// with one.
+// %rd12 becomes rd12. Names without a number, and names in inner blocks, get the register index appended. This avoids clashes because none
+// of our own names ends in a digit.
 std::string cpp_name(const Register& reg, size_t index) {
   std::string name;
   for (const char c : reg.name)
@@ -26,7 +26,7 @@ std::string cpp_name(const Register& reg, size_t index) {
   return plain ? name : fmt::format("{}_{}", name, index);
 }
 
-/// How an instruction sees a register.
+/// The ways in which instructions use a register.
 struct Uses {
   bool as_f32 = false, as_bits = false;
 };
@@ -46,7 +46,7 @@ void RegisterTypes::note_uses(const Function& function) {
   for (const Statement& statement : function.statements) {
     if (statement.guard >= 0) used_[static_cast<size_t>(statement.guard)] = true;
     if (statement.kind != Statement::Kind::instruction) continue;
-    // Only where all types of an instruction are f32 do all its operands hold floats; a move of bits says nothing.
+    // All operands are floats only if all of the instruction's types are f32. An untyped move gives no information.
     bool f32 = false, other = false;
     for (const std::string& word : statement.words) {
       const Type type = type_named(word);

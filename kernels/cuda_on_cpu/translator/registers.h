@@ -1,8 +1,7 @@
-// Which C++ type holds a register.
+// Chooses the C++ type of each register.
 //
-// Newer versions of nvcc declare every 32-bit register .b32 and leave float to the instructions. A register that only
-// float instructions (and untyped moves) touch becomes a float variable, so that chains of float arithmetic stay in
-// vector registers without moves of bits in between.
+// Recent versions of nvcc declare every 32-bit register as .b32. A register used only by float instructions and untyped moves becomes a
+// float variable, so chains of float arithmetic stay in vector registers without bit casts.
 #pragma once
 
 #include <vector>
@@ -27,7 +26,7 @@ class RegisterTypes {
   std::vector<std::string> names_;
 };
 
-/// Calls visit(register operand) for every register that occurs in `operand`, also inside of addresses and vectors.
+/// Calls visit(register operand) for every register that occurs in `operand`, including those in addresses and vectors.
 template <class Visit>
 void for_each_register(const Operand& operand, const Visit& visit) {
   if (operand.is(Operand::Kind::register_)) visit(operand);

@@ -21,7 +21,7 @@ std::string quoted(const std::string& text) {
 
 // --- variables -------------------------------------------------------------------------------------------------------
 
-/// Values as bytes, in the order of the machine (PTX's is the same); addresses stay zero.
+/// Returns the initial values as bytes in host order, which matches PTX. Addresses are left zero.
 std::string initial_bytes(const Variable& variable) {
   std::string list;
   for (const Initial& value : variable.initial)
@@ -29,7 +29,7 @@ std::string initial_bytes(const Variable& variable) {
   return list;
 }
 
-/// A .global or .const variable gets its memory from the runtime before main, and its address with it.
+/// The runtime allocates a .global or .const variable and sets its address before main.
 std::string emit_variable(const Variable& variable) {
   const std::string name = identifier(variable.name);
   std::string code = fmt::format("uint64_t address_of_{};\n", name);
@@ -46,7 +46,7 @@ std::string emit_variable(const Variable& variable) {
                             variable.bytes(), initial, name);
 }
 
-// An address in an initialiser is known only when the variable that it names has been registered, further up.
+// An initialiser may take the address of a variable only if that variable was registered earlier in the file.
 void check_initial(const Module& module, const Variable& variable, const std::set<std::string>& known) {
   for (const Initial& value : variable.initial) {
     if (value.symbol.empty()) continue;
@@ -58,7 +58,7 @@ void check_initial(const Module& module, const Variable& variable, const std::se
 
 // --- kernels ---------------------------------------------------------------------------------------------------------
 
-/// The device functions that a function calls, and those that they call.
+/// Collects the device functions that `function` calls, transitively.
 void collect_calls(const KernelContext& context, const Function& function, std::vector<const Function*>& into) {
   for (const Statement& statement : function.statements) {
     if (statement.kind != Statement::Kind::instruction || statement.words[0] != "call") continue;
@@ -79,7 +79,7 @@ void collect_names(const Operand& operand, std::set<std::string>& into) {
 
 uint32_t aligned(uint32_t offset, uint32_t align) { return (offset + align - 1) / align * align; }
 
-/// Lays out the shared variables that a kernel and its functions name: a file's other kernels have theirs.
+/// Lays out only the shared variables that this kernel and its functions use.
 void lay_out_shared(KernelContext& context, const std::vector<const Function*>& functions) {
   std::set<std::string> named;
   std::vector<const Variable*> variables;
@@ -102,7 +102,7 @@ void lay_out_shared(KernelContext& context, const std::vector<const Function*>& 
     if (variable->external) context.shared_offsets[variable->name] = aligned(end, 16);
 }
 
-/// File and line as a programmer knows them: of the call, where the line is in a header of CUDA's.
+/// Returns the source file and line. For code in a CUDA header, returns the call site.
 std::pair<std::string, uint32_t> source_of(const Module& module, const Origin& origin) {
   const auto name = [&](uint32_t file) {
     const auto found = module.files.find(file);
@@ -132,12 +132,7 @@ std::string emit_registration(const KernelContext& context) {
 }
 
 std::string emit_kernel(const Module& module, const Function& kernel, size_t number) {
-  KernelContext context{.module = module,
-                        .kernel = kernel,
-                        .shared_offsets = {},
-                        .globals = {},
-                        .functions = {},
-                        .places = {}};
+  KernelContext context{.module = module, .kernel = kernel, .shared_offsets = {}, .globals = {}, .functions = {}, .places = {}};
   for (const Variable& variable : module.variables)
     if (variable.space != Variable::Space::shared) context.globals[variable.name] = &variable;
   for (const Function& function : module.functions)

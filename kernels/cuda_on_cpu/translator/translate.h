@@ -1,4 +1,4 @@
-// PTX text to a Module, and a Module to C++. Knows what nvcc writes; whatever else stands in the file is an error with its line.
+// Parses PTX into a Module and translates it to C++. Supports nvcc's output and reports anything else as an error with its line.
 #pragma once
 
 #include <stdexcept>
@@ -8,7 +8,7 @@
 #include "kernels/cuda_on_cpu/translator/module.h"
 
 namespace skewbench::cuda_on_cpu::ptx {
-/// Its text is a whole line for the user: "FILE:LINE: sentence".
+/// An error with a message of the form "FILE:LINE: text".
 struct Error : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
@@ -16,7 +16,7 @@ struct Error : std::runtime_error {
 /// `path` is for messages only.
 Module parse(std::string_view text, const std::string& path);
 
-/// The whole of a file; Error where it cannot be read.
+/// Returns a file's contents. Throws Error if it cannot be read.
 std::string read_file(const std::string& path);
 
 /// Returns the C++ source for a module. Throws Error.

@@ -1,4 +1,4 @@
-// PTX types and the C++ types that stand for them in translated code.
+// PTX types and their C++ representations in translated code.
 #pragma once
 
 #include <string>
@@ -30,7 +30,7 @@ enum class Type {
   f64,
 };
 
-/// Type::none where `name` is no type.
+/// Returns Type::none if `name` is not a type.
 Type type_named(std::string_view name);
 const char* name_of(Type type);
 
@@ -38,7 +38,7 @@ unsigned bits_of(Type type);  ///< 1 for pred
 inline unsigned bytes_of(Type type) { return (bits_of(type) + 7) / 8; }
 bool is_signed(Type type);      ///< s8 ... s64
 bool is_integer(Type type);     ///< b, u or s
-bool is_real(Type type);        ///< f32 or f64: C++ has a type for it
+bool is_real(Type type);        ///< f32 or f64, the native C++ types
 Type unsigned_of(Type type);    ///< u of the same width
 Type twice_as_wide(Type type);  ///< s16 to s32 ...
 

@@ -1,4 +1,4 @@
-// Equal shares and orders, common to the partitioners.
+// Helpers common to the partitioners.
 #pragma once
 
 #include <cstdint>
@@ -10,21 +10,21 @@
 
 namespace skewbench::partitions {
 
-/// The streams of a partition: step of Random(seed, worker, step, partition). Numbers are part of every result.
+/// Random streams, used as `step` in Random(seed, worker, step, partition). Changing these values changes every result.
 enum class Draw : uint32_t { order = 0, proportions = 1, signs = 2, centres = 3 };
 
 inline Random partition_random(uint64_t seed, int64_t worker, Draw draw) {
   return {seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(draw), Purpose::partition};
 }
 
-/// Size of share `part` when `total` is cut into `parts` equal ones, the first total % parts larger by one.
-constexpr int64_t equal_share(int64_t total, int64_t parts, int64_t part) { return total / parts + (part < total % parts ? 1 : 0); }
+/// Returns the size of shard `part` out of `parts` equal shards. The first total % parts are larger by one.
+constexpr int64_t equal_shard_size(int64_t total, int64_t parts, int64_t part) { return total / parts + (part < total % parts ? 1 : 0); }
 
-/// Cuts `order` into consecutive equal shares (numpy.array_split).
+/// Cuts `order` into consecutive equal shards (numpy.array_split).
 inline Partition cut_equally(std::span<const int64_t> order, int workers) {
   Partition partition;
   for (int64_t w = 0, begin = 0; w < workers; ++w) {
-    const int64_t size = equal_share(static_cast<int64_t>(order.size()), workers, w);
+    const int64_t size = equal_shard_size(static_cast<int64_t>(order.size()), workers, w);
     partition.emplace_back(order.begin() + begin, order.begin() + begin + size);
     begin += size;
   }
