@@ -57,8 +57,8 @@ struct Dataset {
   std::vector<double> channel_mean, channel_std;
   /// H, W, C of the training images if they are larger than `shape`. They are cropped when a batch is drawn.
   std::vector<int64_t> larger{};
-  /// [worker]: numbers that each tells worker 0 before training, and what it answers; empty: nothing.
-  std::vector<std::vector<float>> told{}, answers{};
+  /// [worker]: values sent to worker 0 before training, and its replies. Empty if the task needs no setup exchange.
+  std::vector<std::vector<float>> setup_requests{}, setup_replies{};
 
   SampleShape train_shape() const { return larger.empty() ? shape : SampleShape{shape.type, larger}; }
 };

@@ -44,7 +44,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   meter_.ledger.declare_in(state_);
   meter_.clock.start(state_, placement_, settings_.speeds);
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
-  if (!dataset.told.empty()) exchange_setup_messages(dataset);
+  if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     task_->reserve(settings.hyper.batch);
@@ -72,8 +72,8 @@ void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
   REQUIRE(std::ssize(graph.in(0)) == settings_.workers - 1 && std::ssize(graph.out(0)) == settings_.workers - 1,
           "--dataset {}: all tell worker 0 something, and on {} they cannot; star and complete are two that let them",
           settings_.options.text("dataset"), settings_.topology.name);
-  for (const auto& [name, messages] : {std::pair{"told", &dataset.told}, {"answers", &dataset.answers}}) {
-    const bool is_answer = messages == &dataset.answers;
+  for (const auto& [name, messages] : {std::pair{"told", &dataset.setup_requests}, {"answers", &dataset.setup_replies}}) {
+    const bool is_answer = messages == &dataset.setup_replies;
     const auto longest = std::ranges::max_element(*messages, {}, &std::vector<float>::size);
     const int channel = exchange_.open({.name = name,
                                         .addressing = exchange::Addressing::per_edge,

@@ -148,10 +148,10 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
     replace(dataset.train, train, partition[i], seen[i] * alignments[i]);
     replace(dataset.test, test, own, images(dataset.test, own) * (maps[i] * alignments[i]));
 
-    std::vector<float>& told = dataset.told.emplace_back(seen[i].values.begin(), seen[i].values.end());
+    std::vector<float>& told = dataset.setup_requests.emplace_back(seen[i].values.begin(), seen[i].values.end());
     told.insert(told.end(), seen_anchors[i].values.begin(), seen_anchors[i].values.end());
     for (const int64_t s : partition[i]) told.push_back(static_cast<float>(dataset.train.labels[static_cast<std::size_t>(s)]));
-    std::vector<float>& answer = dataset.answers.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
+    std::vector<float>& answer = dataset.setup_replies.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
     answer.insert(answer.end(), shift.values.begin(), shift.values.end());
   }
   dataset.train.samples = std::move(train);
