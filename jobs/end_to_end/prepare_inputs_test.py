@@ -75,7 +75,8 @@ class Inputs(PrepareCase):
         (build / "bin").mkdir(parents=True)
         (self.folder / "link").symlink_to(shutil.copy(TRAIN.parents[1] / "bin/prepare", build / "bin"))
         (build / "venv").symlink_to(TRAIN.parents[1].resolve() / "venv")
-        (build.parent / "partitions").symlink_to(ROOT / "partitions")
+        for name in ("jobs", "partitions"):
+            (build.parent / name).symlink_to(ROOT / name)
         output = subprocess.check_output(["./link", "--help"], cwd=self.folder, env={**os.environ, "PYTHONSAFEPATH": "1", "PYTHONPATH": ""})
         self.assertIn(b"--resize", output)
 
