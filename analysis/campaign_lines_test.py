@@ -1,7 +1,6 @@
 """A run survives as a line, and lines alone fill tables and reports."""
 
 import concurrent.futures
-import unittest
 
 import numpy as np
 
@@ -107,7 +106,3 @@ class LinesTest(ExampleRuns):
         self.add(run)
         rows = self.rows("fedavg-fashion-mnist")
         self.assertEqual([rows[f"round {number}", "iid"][0] for number in (1, 2, 3)], ["70.0 n=1", "80.0 n=1", "nan"])
-
-
-if __name__ == "__main__":
-    unittest.main()

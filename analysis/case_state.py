@@ -1,13 +1,11 @@
-"""What became of each case of a sweep, for every runner and reader: by the names in its folder, the marks in its log and Slurm's queue.
+"""Determines the state of each case from file names, log marks and the Slurm queue, without opening result files.
 
-No result is opened. A state is one of
-
-    COMPLETE     CASE.h5 is there; its verdict is in it
-    RUNNING      its process lives, or Slurm says so
-    QUEUED       it waits in Slurm's queue
-    FAILED       the log says how
-    INTERRUPTED  it was started, and nobody said how it ended: killed, or stopped by its time limit
-    MISSING      it was never started
+    COMPLETE     CASE.h5 exists and holds the verdict
+    RUNNING      its process is alive, or Slurm reports it as running
+    QUEUED       it is waiting in the Slurm queue
+    FAILED       the log gives the reason
+    INTERRUPTED  it started but did not finish: it was killed or reached its time limit
+    MISSING      it has never started
 """
 
 import contextlib
@@ -22,24 +20,24 @@ from pathlib import Path
 
 from analysis import file_names
 
-# What was killed may have left half a line before it.
+# A killed process may have left a partial line in front of a mark.
 LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?: in (?P<pid_space>[\w-]*))?"
                       r"(?:, job (?P<job>\w+))?: .*"
                       r"|failed: (?P<failed>.*)|interrupted|exit (?P<exit>\d+)\b.*)$")
 STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
-DUE = ("MISSING", "FAILED", "INTERRUPTED")  # what a runner starts
+DUE = ("MISSING", "FAILED", "INTERRUPTED")  # a runner starts the cases in these states
 SILENCE = 60.0  # seconds without a sign of a writer on another host or in another container, after which it counts as dead
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
 def sentence(lines):
-    """Why a program failed, of what it printed: its own first sentence (then other ranks say what they were at), else its last words."""
+    """Extracts the reason for a failure from a program's output: the driver's first message, or else the last line of text."""
     own = (line for line in lines if line.startswith("train: "))
     return next(own, next((line for line in reversed(lines) if re.search(r"\w", line)), ""))
 
 
 def slurm_queue(folder):
-    """{stem of a case: (job, Slurm's state)} of the cases of a results folder that are in Slurm's queue; None where it cannot be asked."""
+    """Returns {stem: (job, Slurm state)} for the queued and running cases of a results folder, or None if squeue fails."""
     if not (Path(folder) / "slurm").is_dir():
         return {}
     unfiltered = {name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")}  # they would hide jobs
@@ -53,7 +51,7 @@ def slurm_queue(folder):
         job, state, script = line.split("|", 2)
         script = Path(script)
         if script.parent == Path(folder).resolve() / "slurm":
-            failed = _text(script.with_name(f"{job}.failed")).split()  # these cases have left a job that goes on with others
+            failed = _text(script.with_name(f"{job}.failed")).split()  # failed cases of a job that is still running
             cases = submitted(script).get(job.rpartition("_")[2], {})
             found.update({stem: (job, state) for number, stem in cases.items() if str(number) not in failed})
     return found
@@ -113,15 +111,15 @@ def writer_may_live(running, space, pid, started):
 
 
 class Folder:
-    """A results folder as it is now: names are read once, a log only where they do not tell enough."""
+    """A snapshot of a results folder. File names are read once, and logs only when needed."""
 
     def __init__(self, folder):
         self.folder = Path(folder)
-        queue = slurm_queue(folder)  # before the names: who leaves it meanwhile has a result
+        queue = slurm_queue(folder)  # first, so that a case that leaves the queue meanwhile is seen with its result
         self.queue, self.knows_jobs = queue or {}, queue is not None
         try:
             self.names = {entry.name: entry for entry in os.scandir(folder)}
-        except OSError:  # nothing has run yet, or a single file stands for a folder
+        except OSError:  # nothing has run yet, or the path is a single file
             self.names = {}
 
     @functools.cached_property
@@ -136,14 +134,14 @@ class Folder:
         return stems
 
     def find(self, case):
-        """Returns the stem of a grid.Case. A case that has files or a job under another name takes that name."""
+        """Returns the stem of a sweep_file.Case. A case that has files or a job under another name takes that name."""
         keys = case.stem if case.shares_digits else file_names.digits(case.name), file_names.long_stem(case.name)
         if found := [entry for key in keys for entry in self._stems.get(key, ())]:
             case.stem = min(found)[1]
         return case.stem
 
     def state(self, stem):
-        """(state, reason) of a case by the stem of its files' names."""
+        """Returns (state, reason) for the case with this file stem."""
         if f"{stem}.h5" in self.names:
             return "COMPLETE", ""
         job, queued = self.queue.get(stem, ("", ""))
@@ -170,19 +168,19 @@ class Folder:
         running = path.with_suffix(".running.h5")
         if mark["pid"] and not left_queue and writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
             return "RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}"
-        return "INTERRUPTED", self._last_words(mark["job"]) or f"log: {path}"
+        return "INTERRUPTED", self._slurm_message(mark["job"]) or f"log: {path}"
 
     def _log(self, path):
         return _text(path).splitlines() if path.name in self.names else []
 
     def _started(self, stem):
-        """When a case was last started, in seconds since 1970; None where no log says it."""
+        """Returns the Unix time of a case's latest start, or None if it is not logged."""
         starts = [mark["at"] for line in self._log(self.folder / f"{stem}.log") if (mark := LOG_MARK.match(line)) and mark["pid"]]
         return datetime.datetime.fromisoformat(starts[-1].replace("Z", "+00:00")).timestamp() if starts else None
 
     def seconds_left(self, found):
-        """Until the cases that run, wait or never ran are done, of {stem: state}: if they take what the latest results took, and as many
-        run side by side as now. None before there is a result."""
+        """Estimates the remaining seconds for {stem: state} from the latest results and the current number of parallel runs.
+        Returns None before the first result."""
         ended = sorted((self.names[f"{stem}.h5"].stat().st_mtime, stem) for stem, state in found.items() if state == "COMPLETE")[-20:]
         took = [end - start for end, stem in ended if (start := self._started(stem))]
         if not took:
@@ -193,6 +191,6 @@ class Folder:
         ahead = sum(state in ("RUNNING", "QUEUED", "MISSING", "INTERRUPTED") for state in found.values())
         return (case * ahead - done) / max(1, len(running))
 
-    def _last_words(self, job):
-        """What Slurm has to say of a job that ended without a mark: its time was over, its memory too small."""
+    def _slurm_message(self, job):
+        """Returns Slurm's last message about a job, such as an exceeded time or memory limit."""
         return _text(self.folder / "slurm" / f"{job}.out").strip().rpartition("\n")[2]

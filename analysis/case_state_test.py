@@ -1,35 +1,28 @@
-"""What names, marks and logs say of a case. Nothing of a result is read: these are empty."""
+"""Tests the states derived from file names and logs. Result files are empty here, since they are never opened."""
 
 import os
 import socket
-import tempfile
 import time
-import unittest
-from pathlib import Path
 from unittest import mock
 
 from analysis import case_state
+from analysis.fixture import FolderTest
 
-START = f"# 2026-01-01T00:00:00Z start pid {{}} on {{}}{{}}: a command"
+START = "# 2026-01-01T00:00:00Z start pid {} on {}{}: a command"
 
 
-class StatesTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class StatesTest(FolderTest):
     def state_of_log(self, *lines):
         (self.folder / "case.log").write_text("\n".join(lines))
         return case_state.Folder(self.folder).state("case")
 
-    def test_a_log_tells_how_a_case_ended(self):
+    def test_the_log_determines_the_state(self):
         here = START.format(os.getpid(), socket.gethostname(), f" in {case_state.pid_space()}")
         before = ["train: an older sentence", "# 2026-01-01T00:00:00Z exit 1"]
         for lines, state, reason in (
             ([], "MISSING", "no result file"),
-            ([*before, "epoch 4.00  lo" + here], "INTERRUPTED", "log: "),  # after a run that was killed within a line
-            ([here], "INTERRUPTED", "log: "),  # this process began later than that: the number is a chance
+            ([*before, "epoch 4.00  lo" + here], "INTERRUPTED", "log: "),  # the previous run was killed mid-line
+            ([here], "INTERRUPTED", "log: "),  # this process started later, so the pid was reused
             ([here.replace("2026-01-01T00:00:00Z", time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))], "RUNNING",
              f"process {os.getpid()} on "),
             ([*before, here, "epoch 1", "train: no such data", "train: rank 1 waits", "# 2026-01-01T00:01:00Z exit 1"], "FAILED",
@@ -54,13 +47,13 @@ class StatesTest(unittest.TestCase):
         os.utime(running, (0, 0))
         self.assertEqual(self.state_of_log(other_container)[0], "INTERRUPTED")
 
-    def test_what_slurm_said_of_a_job_without_an_end_is_its_reason(self):
+    def test_the_slurm_message_is_the_reason_for_an_interruption(self):
         (self.folder / "slurm").mkdir()
         (self.folder / "slurm/7_3.out").write_text("slurmstepd: error: *** JOB 9 ON n1 CANCELLED DUE TO TIME LIMIT ***\n")
         self.assertEqual(self.state_of_log(START.format(1, "n1", ", job 7_3")),
                          ("INTERRUPTED", "slurmstepd: error: *** JOB 9 ON n1 CANCELLED DUE TO TIME LIMIT ***"))
 
-    def test_a_job_that_slurm_does_not_know_any_more_is_over_though_its_last_sign_is_young(self):
+    def test_a_job_that_left_the_queue_is_over_despite_a_recent_heartbeat(self):
         (self.folder / "slurm").mkdir()
         (self.folder / "case.running.h5").touch()
         squeue = self.folder / "squeue"
@@ -70,7 +63,7 @@ class StatesTest(unittest.TestCase):
             with mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}"):
                 self.assertEqual(self.state_of_log(START.format(1, "n1", ", job 7_3"))[0], state, answer)
 
-    def test_ten_thousand_results_are_told_by_their_names(self):
+    def test_ten_thousand_results_are_classified_by_name(self):
         for number in range(10000):
             (self.folder / f"case{number}.h5").touch()
         now = case_state.Folder(self.folder)

@@ -1,54 +1,52 @@
-"""From the numbers of runs to verdicts on findings: HOLDS, FAILS or UNDECIDED, by a 95 % t interval over seeds.
+"""Judges findings as HOLDS, FAILS or UNDECIDED, using a 95 % t interval over seeds.
 
-A finding is a table of a claim file, jobs/claims/NAME.toml, which is a sweep file as well:
+A claim file, jobs/claims/NAME.toml, is a sweep file with one table per finding:
 
     [[finding]]
     sentence = "d_psgd loses more accuracy at dirichlet:0.1 than at dirichlet:1"
-    metric = "accuracy"                                        # one of METRICS, or what a run recorded
-    of = { algorithm = "d_psgd", skew = "dirichlet:1" }        # the case of each seed that has these options; a list of tables: their sum
-    minus = { algorithm = "d_psgd", skew = "dirichlet:0.1" }   # a difference; `over`: a ratio, by its logarithm; or neither
+    metric = "accuracy"                                        # one of METRICS, or a value that the run recorded
+    of = { algorithm = "d_psgd", skew = "dirichlet:1" }        # selects one case per seed; a list of tables gives their sum
+    minus = { algorithm = "d_psgd", skew = "dirichlet:0.1" }   # optional: a difference, or `over` for a ratio (on a log scale)
     above = 2                                                  # the margin; or `below`
 
-With `target = 80` the metric is taken at the first evaluation whose mean accuracy reaches 80 %, on tasks with a known lowest loss at the
-first that comes so close to it. A list as the value of an option means the run of the smallest number among them, for each seed.
+`target = 80` takes the metric at the first evaluation with a mean accuracy of 80 %. On tasks with a known minimum loss, the target is
+the distance to that minimum. If an option has a list of values, the run with the smallest metric counts for each seed.
 
-HOLDS: the whole interval of the mean, paired by seed, is beyond the margin. FAILS: the whole interval is on the other side. Runs that
-went wrong:
-- a run that diverged has the accuracy of guessing, and has reached no target;
-- a target that is never reached counts as what was spent until the end where that speaks for the finding; where it speaks against it, the
-  finding FAILS, or is UNDECIDED if the other side did not get there on that seed either;
-- a number that is missing or NaN leaves the finding UNDECIDED.
+A finding HOLDS if the whole interval of the mean, paired by seed, is beyond the margin. It FAILS if the whole interval falls short.
+- A diverged run has chance accuracy and reaches no target.
+- A missed target counts as the cost of the whole run if the miss supports the finding. Otherwise the finding FAILS, or is UNDECIDED if
+  the other side also missed the target on that seed.
+- A missing or NaN value leaves the finding UNDECIDED.
 """
 
 import csv
 import itertools
 import math
-import textwrap
 from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
 
-from analysis import result_table, sweep_file
+from analysis import layout, result_table, sweep_file
 from analysis.published import ACCURACIES
 
 HOLDS, FAILS, UNDECIDED = "HOLDS", "FAILS", "UNDECIDED"
-METRICS = {  # name, and [evaluations] of a run
+METRICS = {  # metric: (label, function that returns one value per evaluation of a run)
     "accuracy": ("accuracy in %", lambda run: run.accuracy_percent("mean")),  # of the mean worker
     "worst": ("worst worker's accuracy in %", lambda run: run.accuracy_percent("worst")),
     "average": ("averaged model's accuracy in %", lambda run: run.accuracy_percent("average")),
     "top5": ("top-5 accuracy in %", lambda run: run.accuracy_percent("top5")),
     "after_gossip": ("accuracy in % after the closing rounds of averaging",
                      lambda run: 100 * run.recorded["accuracy_after_gossip"].mean(axis=1)),
-    "payload": ("bytes a worker", lambda run: run.payload_per_worker()),
-    "payload_up": ("bytes a worker up", lambda run: run.payload_up_and_down()[:, 0]),
+    "payload": ("bytes per worker", lambda run: run.payload_per_worker()),
+    "payload_up": ("upload bytes per worker", lambda run: run.payload_up_and_down()[:, 0]),
     "virtual_seconds": ("virtual seconds", lambda run: run.seconds("virtual")),
     "buffered_seconds": ("seconds of stream in a buffer",
                          lambda run: (run.recorded["buffered_samples"] / run.recorded["stream_rate"]).mean(axis=1)),
     "steps": ("steps", lambda run: run.rows["step"]),
 }
 FEWEST_SEEDS = 5
-# 97.5 % quantiles of Student's t distribution, from 1 degree of freedom on.
+# 97.5 % quantiles of Student's t distribution, starting at 1 degree of freedom.
 QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
              2.1199, 2.1098, 2.1009, 2.0930)
 MOST_SEEDS = len(QUANTILES) + 1
@@ -57,7 +55,7 @@ COLUMNS = ["case", "build", "verdict", "seconds", "numbers"]
 
 @dataclass
 class Row:
-    """A line of the table of runs: what the findings read of a run. `seconds`: of a core."""
+    """A line of claims.csv with the metrics of one run. `seconds` are core-seconds."""
 
     case: str
     build: str
@@ -67,7 +65,7 @@ class Row:
 
 
 def read_rows(path):
-    """{case string: its last Row}; without a file none. Numbers that an earlier line has and a later one lacks stay."""
+    """Returns {case string: its latest Row}. Metrics from earlier lines of the same build are merged in."""
     rows = {}
     if path.exists():
         with open(path, newline="", encoding="utf-8-sig") as file:
@@ -90,8 +88,8 @@ def append_row(path, row):
 
 
 def number_of(run, name, last=1, epoch=None):
-    """The number of a run that `name` stands for: METRIC at its end, as the mean of the `last` evaluations, or METRIC@TARGET, where
-    95:top5 is a target of the top-5 accuracy. `epoch` takes the evaluation of that epoch instead of the end; NaN if there is none."""
+    """Returns a metric of a run. METRIC is the mean of the `last` evaluations, or the value at `epoch` (NaN if not evaluated).
+    METRIC@TARGET is the value on reaching the target; 95:top5 is a target for the top-5 accuracy."""
     metric, _, target = name.partition("@")
     values = METRICS[metric][1](run) if metric in METRICS else run.recorded[metric].mean(axis=1)
     if target:
@@ -101,7 +99,7 @@ def number_of(run, name, last=1, epoch=None):
         reached = run.accuracy_percent(kind or "mean") >= float(goal) if math.isnan(lowest) else distance <= float(goal)
         return float(next(iter(values[reached]), math.inf)) if not run.diverged else math.inf
     if epoch is not None:
-        distance = np.abs(run.rows["epoch"] - epoch)  # a row ends with a whole step
+        distance = np.abs(run.rows["epoch"] - epoch)  # evaluations fall on whole steps
         if distance.min() < 0.5 or not run.diverged:
             return float(values[distance.argmin()]) if distance.min() < 0.5 else math.nan
     if run.diverged:
@@ -111,7 +109,7 @@ def number_of(run, name, last=1, epoch=None):
 
 @dataclass
 class Effect:
-    """`means`: of each term, in the order of the tables; `middle`, `low`, `high`: of the effect."""
+    """A verdict, the mean of each term in file order, and the effect's mean and confidence interval."""
 
     verdict: str
     means: list
@@ -122,13 +120,13 @@ class Effect:
 
 
 def interval(values):
-    """(mean, lower, upper end) of the 95 % t interval of the mean of 2 or more values; slightly too wide beyond 20."""
+    """Returns (mean, low, high) for the 95 % t interval of the mean of 2 or more values; slightly too wide beyond 20."""
     mean, half = np.mean(values), QUANTILES[min(len(values), MOST_SEEDS) - 2] * np.std(values, ddof=1) / math.sqrt(len(values))
     return float(mean), float(mean - half), float(mean + half)
 
 
 class Finding:
-    """One [[finding]] of a claim file with the cases that it compares; raises sweep_file.SweepError for a table that makes no sense."""
+    """One [[finding]] of a claim file and the cases that it compares. Raises sweep_file.SweepError if it is invalid."""
 
     KEYS = {"sentence", "metric", "target", "of", "minus", "over", "above", "below"}
 
@@ -137,12 +135,12 @@ class Finding:
         if unknown := set(table) - self.KEYS:
             raise sweep_file.SweepError(f"{where}: unknown key '{min(unknown)}'; known: {', '.join(sorted(self.KEYS))}")
         if not {"sentence", "metric", "of"} <= set(table) or {"minus", "over"} <= set(table) or ("above" in table) == ("below" in table):
-            raise sweep_file.SweepError(f"{where} needs 'sentence', 'metric', 'of', at most one of 'minus' and 'over', and 'above' or "
-                                  "'below'")
+            raise sweep_file.SweepError(f"{where} needs 'sentence', 'metric', 'of', at most one of 'minus' and 'over', "
+                                        "and either 'above' or 'below'")
         self.sentence, self.is_ratio = table["sentence"], "over" in table
         self.margin, self.is_above = float(table.get("above", table.get("below"))), "above" in table
         self.name = f"{table['metric']}@{table['target']:g}" if "target" in table else table["metric"]
-        self.terms = []  # (sign, {seed: the cases of which the smallest number counts})
+        self.terms = []  # (sign, {seed: cases whose minimum counts})
         for sign, key in ((1, "of"), (-1, "over" if self.is_ratio else "minus")):
             options = table.get(key, [])
             options = options if isinstance(options, list) else [options]
@@ -163,22 +161,22 @@ class Finding:
         count = math.prod(map(len, values.values()))
         if not chosen or any(len(found) != count for found in chosen.values()):
             found = next((len(found) for found in chosen.values() if len(found) != count), 0)
-            raise sweep_file.SweepError(f"{self.where}: {options} names {found} cases of a seed, not {count}")
+            raise sweep_file.SweepError(f"{self.where}: {options} matches {found} cases per seed, not {count}")
         return chosen
 
     @property
     def unit(self):
-        """Of the effect, as a figure's axis names it."""
+        """The unit of the effect, for an axis label."""
         metric = self.table["metric"]
         return "ratio" if self.is_ratio else "points of accuracy" if metric in ACCURACIES else METRICS.get(metric, (metric,))[0]
 
     def numbers_needed(self):
-        """{case string: names of the numbers that are read of it}"""
+        """Returns {case string: required metrics}."""
         names = {self.name, self.name.partition("@")[0]}
         return {case: names for _, chosen in self.terms for found in chosen.values() for case in found}
 
     def _numbers(self, rows, name):
-        """[terms, seeds]; NaN where a run or its number is missing."""
+        """Returns a [terms, seeds] array, with NaN for missing runs or metrics."""
         def least(cases):
             found = [rows[case].numbers.get(name, math.nan) if case in rows else math.nan for case in cases]
             return math.nan if any(map(math.isnan, found)) else min(found)
@@ -186,11 +184,11 @@ class Finding:
         return np.array([[least(chosen[seed]) for seed in self.seeds] for _, chosen in self.terms])
 
     def judge(self, rows):
-        """The Effect that the runs show."""
+        """Returns the Effect measured in `rows`."""
         numbers, signs = self._numbers(rows, self.name), np.array([sign for sign, _ in self.terms])
         never = np.isinf(numbers)
-        speaks_for = ((signs > 0) == self.is_above)[:, None]
-        numbers = np.where(never & speaks_for, self._numbers(rows, self.name.partition("@")[0]), numbers)
+        supports = ((signs > 0) == self.is_above)[:, None]
+        numbers = np.where(never & supports, self._numbers(rows, self.name.partition("@")[0]), numbers)
         scaled = np.log(numbers) if self.is_ratio else numbers
         means = np.exp(scaled.mean(axis=1)) if self.is_ratio else numbers.mean(axis=1)
         if np.isnan(numbers).any():
@@ -206,7 +204,7 @@ class Finding:
         return Effect(HOLDS if beyond else FAILS if short else UNDECIDED, means, middle, low, high)
 
     def text(self, effect):
-        """accuracy in %: 81.2 - 75.1 = 6.1 (4.9 to 7.3), claimed above 2"""
+        """Formats an effect, such as "accuracy in %: 81.2 - 75.1 = 6.1 (4.9 to 7.3), claimed above 2"."""
         metric, _, target = self.name.partition("@")
         write = result_table.bytes_text if metric.startswith("payload") else ("{:.1f}" if metric in ACCURACIES else "{:.3g}").format
         effects = [("{:.3g}" if self.is_ratio or metric not in ACCURACIES else "{:.1f}").format(value)
@@ -237,26 +235,22 @@ class Claim:
         return needed
 
     def judge(self, rows):
-        """(verdict of the whole, Effects): it fails with one of its findings, and holds with all."""
+        """Returns (overall verdict, Effects). A claim fails if any finding fails, and holds if all hold."""
         effects = [finding.judge(rows) for finding in self.findings]
         return next((verdict for verdict in (FAILS, UNDECIDED) if any(effect.verdict == verdict for effect in effects)), HOLDS), effects
 
     def block(self, rows):
-        """What was found, in lines of up to 80 columns."""
+        """Returns the verdicts as lines of at most 80 columns."""
         verdict, effects = self.judge(rows)
-        lines = _wrap(f"{verdict:<10} ", f"{self.name}: {self.sentence} ({self.source})")
+        lines = layout.hanging(f"{verdict:<10} ", f"{self.name}: {self.sentence} ({self.source})")
         for finding, effect in zip(self.findings, effects):
-            lines += _wrap(f"  {effect.verdict:<10} ", finding.sentence) + _wrap(" " * 13, finding.text(effect))
+            lines += layout.hanging(f"  {effect.verdict:<10} ", finding.sentence) + layout.hanging(" " * 13, finding.text(effect))
         configs = [case.config for case in self.cases.values() if "eval-workers" in case.config]
         for note in result_table.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs):
-            lines += _wrap("  - ", note)
+            lines += layout.hanging("  - ", note)
         return lines
 
 
 def files(folder):
-    """{name: claim file}; what `make tune` has left beside them is none."""
+    """Returns {name: path} for the claim files in a folder, without their rates files."""
     return {path.stem: path for path in sorted(Path(folder).glob("*.toml")) if not path.name.endswith(".rates.toml")}
-
-
-def _wrap(head, text):
-    return textwrap.wrap(text, 80, initial_indent=head, subsequent_indent=" " * len(head), break_long_words=False, break_on_hyphens=False)

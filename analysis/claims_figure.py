@@ -1,4 +1,4 @@
-"""One row a finding: the effect with its 95 % interval; shaded is what is claimed, from the margin on."""
+"""Draws one row per finding: the effect with its 95 % interval, and the claimed range shaded."""
 
 import textwrap
 
@@ -10,7 +10,7 @@ ROW = 0.36  # inches
 
 
 def draw(found, rows, path):
-    """Writes an SVG of the findings of some claims.Claim, with an axis for each unit. Where runs are missing there is no row."""
+    """Writes an SVG for a list of claims.Claim, with one panel per unit. Findings with missing runs are omitted."""
     panels = {}
     for claim in found:
         for finding, effect in zip(claim.findings, claim.judge(rows)[1]):
@@ -24,7 +24,7 @@ def draw(found, rows, path):
         for place, (unit, panel) in enumerate(panels.items()):
             top = 1 - sum(heights[:place]) / sum(heights)
             axis = figure.add_axes([0, top - len(panel) / sum(heights), 1, len(panel) / sum(heights)],
-                                   xlabel=f"{unit} (shaded: what is claimed)")
+                                   xlabel=f"{unit} (shaded: claimed range)")
             _draw_panel(axis, panel)
         figure.savefig(path, bbox_inches="tight", metadata={"Date": None})
         plt.close(figure)

@@ -1,4 +1,4 @@
-"""Verdicts on findings: intervals against integrals of the t distribution, margins, and runs that went wrong."""
+"""Tests verdicts on findings: intervals against integrals of the t distribution, margins, and missing or diverged runs."""
 
 import itertools
 import math
@@ -10,6 +10,7 @@ import numpy as np
 
 from analysis import claims, sweep_file
 from analysis.example_results import write_example
+from analysis.fixture import FolderTest
 from analysis.results_file import read_run
 
 SEEDS = range(1, 6)
@@ -21,7 +22,7 @@ def cases(**axes):
     for values in itertools.product(*axes.values(), SEEDS):
         options = dict(zip([*axes, "seed"], values))
         found.append(sweep_file.Case("/".join(f"{name}={value}" for name, value in options.items()), options,
-                               {name: str(value) for name, value in options.items()}))
+                                     {name: str(value) for name, value in options.items()}))
     return found
 
 
@@ -32,7 +33,7 @@ def rows(numbers, name="accuracy", **more):
 
 
 class StatisticsTest(unittest.TestCase):
-    def test_quantiles_leave_a_fortieth_of_the_density_of_t_above_them(self):
+    def test_quantiles_match_the_integrated_t_density(self):
         for freedom, quantile in enumerate(claims.QUANTILES, 1):
             t = np.linspace(0, quantile, 20001)
             scale = math.exp(math.lgamma((freedom + 1) / 2) - math.lgamma(freedom / 2)) / math.sqrt(freedom * math.pi)
@@ -41,7 +42,7 @@ class StatisticsTest(unittest.TestCase):
             self.assertAlmostEqual(below, 0.975, places=5)
 
     def test_interval_by_hand(self):
-        # 1 to 5: mean 3, sample deviation sqrt(2.5), of the mean sqrt(0.5)
+        # 1 to 5: mean 3, sample deviation sqrt(2.5), standard error sqrt(0.5)
         for found, wanted in zip(claims.interval([1, 2, 3, 4, 5]), (3, 3 - 2.7764 * math.sqrt(0.5), 3 + 2.7764 * math.sqrt(0.5))):
             self.assertAlmostEqual(found, wanted, places=9)
 
@@ -59,7 +60,7 @@ class FindingTest(unittest.TestCase):
         return finding, finding.judge(given)
 
     def test_holds_fails_undecided(self):
-        b = (70, 60, 50, 40, 30)  # what seeds have in common cancels
+        b = (70, 60, 50, 40, 30)  # pairing cancels the effect of the seed
         for add, verdict in [((3, 3.5, 4, 3.5, 3), "HOLDS"), ((1, 0.5, 0, 0.5, 1), "FAILS"), ((-3, -3.5, -4, -3.5, -3), "FAILS"),
                              ((1, 2, 3, 4, 5), "UNDECIDED")]:
             a = [x + y for x, y in zip(b, add)]
@@ -75,7 +76,7 @@ class FindingTest(unittest.TestCase):
         self.assertAlmostEqual(effect.middle, 0.8)
         self.assertEqual(effect.verdict, "FAILS")
 
-    def test_a_ratio_is_that_of_geometric_means(self):
+    def test_ratios_use_geometric_means(self):
         finding, effect = self.judge((1e6, 4e6, 2e6, 2e6, 2e6), (4e6, 4e6, 4e6, 4e6, 16e6), name="payload", metric="payload", minus=None,
                                      over={"algorithm": "b"}, above=None, below=1)
         self.assertAlmostEqual(effect.middle, 2 ** ((-2 + 0 - 1 - 1 - 3) / 5))
@@ -83,11 +84,11 @@ class FindingTest(unittest.TestCase):
         self.assertAlmostEqual(effect.high, math.exp(mean + half))
         self.assertEqual(effect.verdict, "UNDECIDED")
 
-    def test_the_smallest_of_several(self):
+    def test_a_list_of_values_takes_the_minimum(self):
         effect = self.judge((80,) * 5, (70, 60, 70, 60, 70), (60, 70, 60, 70, 60), minus={"algorithm": ["b", "c"]})[1]
         self.assertEqual(effect.middle, 20)
 
-    def test_what_is_missing_or_nan_decides_nothing(self):
+    def test_missing_or_nan_values_are_undecided(self):
         effect = self.judge((80, 80, math.nan, 80, 80), (10,) * 5)[1]
         self.assertEqual((effect.verdict, effect.reason), ("UNDECIDED", "a number is NaN"))
         effect = self.judge((80,) * 4, (10,) * 5)[1]
@@ -98,26 +99,25 @@ class FindingTest(unittest.TestCase):
         ratio = {"metric": "payload", "target": 80, "minus": None, "over": {"algorithm": "b"}, "above": None, "below": 0.5,
                  "name": "payload@80", "total": 9e6}
         finding, effect = self.judge(cheap, never, **ratio)
-        self.assertEqual(effect.verdict, "HOLDS")  # at what was spent until the end
+        self.assertEqual(effect.verdict, "HOLDS")  # the miss counts as the cost of the whole run
         self.assertAlmostEqual(effect.means[1], (8e6**4 * 9e6) ** 0.2, delta=1)
         effect = self.judge(never, cheap, **ratio)[1]
         self.assertEqual((effect.verdict, effect.reason), ("FAILS", "the target is not reached on 1 of 5 seeds"))
         self.assertEqual(self.judge(never, never, **ratio)[1].verdict, "UNDECIDED")
 
-    def test_tables_that_make_no_sense_are_refused(self):
+    def test_invalid_findings_are_rejected(self):
         for more, sentence in [({"abvoe": 1}, "unknown key 'abvoe'"), ({"below": 1}, "either 'above' or 'below'"), ({"of": None}, "needs"),
-                               ({"of": {"algorithm": "d"}}, "0 cases"), ({"of": {"seed": 1}}, "3 cases of a seed, not 1")]:
+                               ({"of": {"algorithm": "d"}}, "0 cases"), ({"of": {"seed": 1}}, "3 cases per seed, not 1")]:
             with self.subTest(more=more), self.assertRaisesRegex(sweep_file.SweepError, sentence):
                 self.finding(**more)
         with self.assertRaisesRegex(sweep_file.SweepError, "has 4 seeds; a finding needs 5"):
             claims.Finding(self.TABLE, [case for case in cases(algorithm=["a", "b"]) if case.options["seed"] < 5], "f")
 
 
-class NumbersTest(unittest.TestCase):
+class NumbersTest(FolderTest):
     def number(self, name, last=1, **more):
-        with tempfile.TemporaryDirectory() as folder:
-            return claims.number_of(read_run(write_example(folder, {"workers": "2"}, accuracy=[[0.1, 0.1], [0.7, 0.9], [0.9, 0.9]],
-                                                           **more)), name, last)
+        path = write_example(self.folder, {"workers": "2"}, accuracy=[[0.1, 0.1], [0.7, 0.9], [0.9, 0.9]], **more)
+        return claims.number_of(read_run(path), name, last)
 
     def test_at_the_end_and_at_a_target(self):
         self.assertAlmostEqual(self.number("accuracy"), 90)
@@ -125,14 +125,14 @@ class NumbersTest(unittest.TestCase):
         self.assertEqual([self.number(name) for name in ("payload", "payload@80", "payload@95", "steps@80")], [20000, 10000, math.inf, 10])
         self.assertEqual(self.number("steps@1e-3", lowest_loss=1, loss_of_average=[2, 1.01, 1.0005]), 20)
 
-    def test_a_run_that_diverged_guesses_and_reaches_nothing(self):
+    def test_a_diverged_run_has_chance_accuracy_and_misses_targets(self):
         found = [self.number(name, verdict="DIVERGED") for name in ("accuracy", "payload@80", "payload")]
         self.assertEqual(found[:2], [10, math.inf])
         self.assertTrue(math.isnan(found[2]))
 
 
 class TableTest(unittest.TestCase):
-    def test_lines_come_back_and_later_ones_count(self):
+    def test_rows_round_trip_and_later_ones_override(self):
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "claims.csv"
             self.assertEqual(claims.read_rows(path), {})
@@ -143,7 +143,3 @@ class TableTest(unittest.TestCase):
                     self.assertEqual(claims.read_rows(path)["train:x,y/seed1"].numbers,
                                      {"accuracy": 85.123456, "payload": 1e9, "payload@80": math.inf})
             self.assertEqual(list(claims.read_rows(path)["train:x,y/seed1"].numbers), ["accuracy"])
-
-
-if __name__ == "__main__":
-    unittest.main()

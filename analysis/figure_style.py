@@ -1,11 +1,11 @@
-"""How figures look: no two lines alike, one fixed colour per algorithm, names beside the lines instead of a legend."""
+"""The style of figures: distinct lines, a fixed colour per algorithm, and labels next to the lines instead of a legend."""
 
 import logging
 import os
 
-# Figures depend on no setting of the user. Matplotlib reads its settings on import, so other modules take `plt` and `ticker` from here.
+# Figures ignore the user's settings. Matplotlib reads its settings on import, so other modules take `plt` and `ticker` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
-logging.getLogger("matplotlib").setLevel(logging.ERROR)  # it warns of an unwritable HOME, and works all the same
+logging.getLogger("matplotlib").setLevel(logging.ERROR)  # hides a harmless warning about an unwritable HOME
 
 import matplotlib.pyplot as plt
 from matplotlib import ticker
@@ -22,10 +22,10 @@ STYLE = {
     "xtick.major.size": 3, "ytick.major.size": 3, "figure.facecolor": "white", "axes.facecolor": "none",
     "svg.hashsalt": "skewbench", "svg.fonttype": "path",
     "pdf.fonttype": 42,  # TrueType, which journals ask for, instead of Type 3
-    "savefig.bbox": "tight",  # names beside the axes belong to the figure, however long
+    "savefig.bbox": "tight",  # include labels outside the axes, however long
 }
 
-# Told apart with red-green blindness and in grey print; each has at least 3:1 contrast on white and on near-black.
+# Distinguishable with red-green blindness and in grey print; each has at least 3:1 contrast on white and on near-black.
 COLOURS = {
     "all_reduce_sgd": "#6e7781",  # the reference stays neutral
     "d_psgd": "#d55e00",
@@ -38,10 +38,7 @@ MARKERS = "os^DvPX"
 
 
 def looks_of(algorithms):
-    """plot() arguments for each of some series, no two the same. Its first series gives an algorithm the colour that it has everywhere.
-
-    Beyond the palette the colours come again with other dashes and markers.
-    """
+    """Returns distinct plot() arguments per series. An algorithm's first series has its fixed colour; reused colours get other dashes."""
     palette = (*COLOURS.values(), *MORE_COLOURS)
     own = {algorithm: (0, colour) for algorithm, colour in COLOURS.items() if algorithm in algorithms}
     free = [look for turn in range(1 + len(algorithms) // len(palette))
@@ -53,8 +50,7 @@ def looks_of(algorithms):
 
 
 def panels(count, x_label="", columns=None, width=2, height=2.4, gap=0.3, **share):
-    """A figure of so many panels with one x axis, its axes, and how many stand in a row.
-    Inches; what stands around the axes adds to them."""
+    """Returns (figure, axes, columns) for `count` panels that share the x axis. Sizes are in inches and exclude labels."""
     columns = columns or (count if count <= 3 else 2 if count == 4 else 3)
     rows, between = -(-count // columns), 0.7
     figure, axes = plt.subplots(rows, columns, sharex=True, squeeze=False, **share,
@@ -71,21 +67,25 @@ def panels(count, x_label="", columns=None, width=2, height=2.4, gap=0.3, **shar
 
 
 def log_ticks(axis):
-    """Ticks of a logarithmic axis as plain numbers: 1, 2, 5, 10 where they span less than two decades, powers of ten where more."""
+    """Labels a logarithmic axis with plain numbers: 1, 2, 5, 10 if it spans less than two decades, else powers of ten."""
     low, high = axis.get_view_interval()
     axis.set_major_locator(ticker.LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
     axis.set_major_formatter(ticker.FuncFormatter(lambda value, _: f"{value:g}"))
     axis.set_minor_formatter(ticker.NullFormatter())
 
 
+def fixed_ticks(axis, values):
+    """Labels exactly the given values of an axis, as plain numbers."""
+    axis.set_major_locator(ticker.FixedLocator(values))
+    axis.set_minor_locator(ticker.NullLocator())
+    axis.set_major_formatter(ticker.ScalarFormatter())
+
+
 NAME_SIZE, NAME_HEIGHT = 9, 1.25 * 9 / 72  # points; inches from one name to the next
 
 
 def name_lines(axis, ends):
-    """Writes each line's marker and name right of the axes at its end (x, y, name, look), moved apart where names would overlap.
-
-    x is None for a line that other panels have and this one lacks: its name leads nowhere.
-    """
+    """Labels the line ends (x, y, name, look) to the right of the axes, without overlaps. x is None for lines in other panels only."""
     figure = axis.figure
     figure.canvas.draw()  # the scales must be settled before positions are read
     spacing = NAME_HEIGHT / (axis.get_position().height * figure.get_figheight())  # as a share of the axes
@@ -104,9 +104,9 @@ def name_lines(axis, ends):
 
 
 def spread(wanted, spacing):
-    """Positions at least `spacing` apart in the order of `wanted`, as near to it as groups of touching ones allow, within 0 to 1."""
+    """Returns positions in [0, 1] that keep the order of `wanted`, are at least `spacing` apart, and move as little as possible."""
     order = sorted(range(len(wanted)), key=lambda i: wanted[i])
-    groups = []  # (centre, members): members stand `spacing` apart around their centre
+    groups = []  # (centre, members): members are `spacing` apart around their centre
     for i in order:
         groups.append((wanted[i], [i]))
         while len(groups) > 1:

@@ -1,5 +1,4 @@
-"""Draws a sweep's figures, each as SVG, PDF and PNG: accuracy against skew, epochs, payload and time, consensus, classes, scaling, and
-what algorithms recorded over their runs."""
+"""Draws the figures of a sweep as SVG, PDF and PNG: those in FIGURES, and the values that algorithms recorded."""
 
 import functools
 from dataclasses import dataclass
@@ -8,7 +7,7 @@ from pathlib import Path
 import numpy as np
 
 from analysis import over_the_run, result_table, speed_up_figure
-from analysis.figure_style import NAME_HEIGHT, STYLE, log_ticks, name_lines, panels, plt, ticker
+from analysis.figure_style import NAME_HEIGHT, STYLE, fixed_ticks, log_ticks, name_lines, panels, plt, ticker
 from analysis.series import lines_by_place, series_labels, series_looks
 
 
@@ -21,7 +20,7 @@ class Figure:
 
 
 def draw_figures(grid, folder):
-    """Draws what the cases allow into `folder` and returns the Figures; a figure without data is left out."""
+    """Draws into `folder` and returns the Figures. Figures without data are omitted."""
     folder = Path(folder)
     folder.mkdir(parents=True, exist_ok=True)
     labels, looks = series_labels(grid), series_looks(grid)
@@ -46,7 +45,7 @@ def draw_figures(grid, folder):
 
 
 def _curves(grid, across, up, x_label, y_label, band=None, log_x=False, log_y=False):
-    """One panel a skew (and worker count), one line a series; None if no line has a number."""
+    """Draws one panel per skew and worker count, with one line per series. Returns None without data."""
     drawn = {}
     for place, lines in lines_by_place(grid).items():
         for line in lines:
@@ -104,8 +103,7 @@ def accuracy_against_epochs(grid):
 
 def accuracy_against_payload(grid):
     return _accuracy_against(grid, "bytes", lambda run: run.payload_per_worker() / 1e6, "payload sent per worker (MB)",
-                             "the payload that a worker has sent (mean over workers; each directed edge counts, wherever the workers are "
-                             "placed).",
+                             "the payload sent per worker (mean over workers; every directed edge counts, regardless of placement).",
                              log_x=True)
 
 
@@ -116,9 +114,9 @@ def accuracy_against_seconds(grid):
 
 def _time_caption(grid):
     if grid.clock == "virtual":
-        return "virtual time: of the slowest worker, by the case's own clock."
-    loose = any(case.run is not None and case.run.oversubscribed for case in grid.cases)
-    return "wall time without evaluation." + (" Some runs had more ranks than cores: their times are no timings." if loose else "")
+        return "the slowest worker's virtual time."
+    unreliable = any(case.run is not None and case.run.oversubscribed for case in grid.cases)
+    return "wall time without evaluation." + (" Some runs had more ranks than cores, so their times are unreliable." if unreliable else "")
 
 
 def loss_against_epochs(grid):
@@ -140,7 +138,7 @@ def consensus_against_epochs(grid):
 
 
 def accuracy_against_skew(grid):
-    """One column a skew; the series stand beside each other so that no range hides another."""
+    """Draws one column per skew. The series are offset so that their ranges do not overlap."""
     places = lines_by_place(grid)
     if len({skew for skew, _ in places}) < 2 or len({workers for _, workers in places}) != 1:
         return None
@@ -163,7 +161,7 @@ def accuracy_against_skew(grid):
         axis.vlines(x, low, high, color=look["color"], alpha=0.55, linewidth=2.5)
         axis.plot(x, mean, **{**look, "linestyle": "none"})
         for i in range(len(x) - 1):
-            apart = columns[i + 1] - columns[i] > 1  # a skew in between has no value: the line is a guess there
+            apart = columns[i + 1] - columns[i] > 1  # the line spans a skew without a value
             axis.plot(x[i:i + 2], mean[i:i + 2], color=look["color"], linestyle=look["linestyle"], linewidth=0.9, alpha=0.4 if apart else 1)
         ends.append((x[-1], mean[-1], label, look))
     if not ends:
@@ -177,13 +175,13 @@ def accuracy_against_skew(grid):
     axis.set(xlabel="split, and its label skew (0 to 1)", ylabel="test accuracy (%)")
     name_lines(axis, ends)
     return figure, "Accuracy against skew", (
-        f"Last evaluation: dot = {result_table.METRICS[grid.metric]}, bar = range of the workers. Under each skew its measure: how far a "
-        "worker's class mix is from the whole set's (total variation, mean over workers; 0 = the same mix, towards 1 = classes of its "
-        "own). A pale line spans a skew without a value. Diverged and unfinished runs are not drawn.")
+        f"Last evaluation: dot = {result_table.METRICS[grid.metric]}, bar = range of the workers. Below each skew is the distance of a "
+        "worker's class distribution from the global one (total variation, mean over workers; 0 = identical, near 1 = disjoint classes). "
+        "A pale line spans a skew without a value. Diverged and unfinished runs are not drawn.")
 
 
 def class_histograms(grid):
-    """One heat map a skew, of the first case that has one."""
+    """Draws one heat map per skew, from the first case that has a histogram."""
     shown = {}
     for case in grid.cases:
         if case.run is not None and case.run.class_histogram is not None:
@@ -205,7 +203,7 @@ def class_histograms(grid):
 
 
 def scaling(grid):
-    """Training time and accuracy against the number of workers, where there are several; one row of panels a skew."""
+    """Draws training time and accuracy against the number of workers, if it varies, with one row of panels per skew."""
     series = {}  # {skew: {label: (look, {workers: (seconds, accuracy)})}}
     for (skew, workers), lines in lines_by_place(grid).items():
         for line in lines:
@@ -222,13 +220,11 @@ def scaling(grid):
         for look, points in lines.values():
             seconds, accuracy = np.transpose([points.get(workers, (np.nan, np.nan)) for workers in counts])  # a gap, not a line across it
             left.plot(counts, seconds, **look)
-            right.plot(counts, accuracy, **look)  # on the right, where the names stand: here the lines part
+            right.plot(counts, accuracy, **look)  # next to the labels, because these lines differ most
         for axis, label in ((left, f"{result_table.CLOCKS[grid.clock]} (s)"),
                             (right, f"accuracy, {result_table.METRICS[grid.metric]} (%)")):
             axis.set(title=skew, ylabel=label, xscale="log", ylim=(0, None))
-            axis.xaxis.set_major_locator(ticker.FixedLocator(counts))
-            axis.xaxis.set_minor_locator(ticker.NullLocator())
-            axis.xaxis.set_major_formatter(ticker.ScalarFormatter())
+            fixed_ticks(axis.xaxis, counts)
             axis.yaxis.set_major_locator(ticker.MaxNLocator(5))
     for right, lines in zip(axes[1::2], series.values()):
         name_lines(right, [(max(points), points[max(points)][1], label, look) for label, (look, points) in lines.items()])

@@ -10,7 +10,7 @@ WIDTH = 80
 
 @dataclass
 class Block:
-    """`labels` columns from the left name a row and stay with every part when the terminal form is cut to WIDTH."""
+    """A table. The first `labels` columns identify a row, and are repeated when a wide table is split for the terminal."""
 
     title: str
     header: list
@@ -23,17 +23,18 @@ def as_text(block, width=WIDTH):
     parts = [_text_part(block, columns) for columns in _cut(block, width)]
     lines = [block.title, ""] if block.title else []
     lines += "\n\n".join(parts).splitlines()
-    return "\n".join([*lines, *notes_text(block.notes, width)])
+    return "\n".join([*lines, *(line for note in block.notes for line in hanging("- ", note, width))])
 
 
 def wrap(text):
     """Breaks a text into lines of WIDTH columns, never within a word or path."""
-    return textwrap.fill(text, WIDTH, break_long_words=False, break_on_hyphens=False)
+    return "\n".join(hanging("", text))
 
 
-def notes_text(notes, width=WIDTH):
-    return [line for note in notes for line in textwrap.wrap(note, width, initial_indent="- ", subsequent_indent="  ",
-                                                           break_long_words=False, break_on_hyphens=False)]
+def hanging(head, text, width=WIDTH):
+    """Returns the wrapped lines of a text, with `head` before the first line and a matching indent before the others."""
+    indent = " " * len(head)
+    return textwrap.wrap(text, width, initial_indent=head, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
 
 
 def _widths(block):
@@ -41,7 +42,7 @@ def _widths(block):
 
 
 def _cut(block, width):
-    """Column numbers of each part: the labels, and as many of the other columns as fit, at least one."""
+    """Returns the column numbers of each part: the labels and as many other columns as fit, but at least one."""
     widths = _widths(block)
     label_columns = list(range(block.labels))
     room = width - sum(widths[column] + 1 for column in label_columns)
@@ -80,7 +81,7 @@ def as_markdown(block):
 
 
 def as_html(block):
-    """A table in a box of its own that scrolls sideways in a narrow window. Headers `group: name` get a row for the groups."""
+    """Returns an HTML table that scrolls sideways in a narrow window. Headers of the form `group: name` get a row for the groups."""
     splits = [str(name).rpartition(": ") for name in block.header]
     groups = [(group, len(list(members))) for group, members in itertools.groupby(split[0] for split in splits)]
     first = [column > 0 and splits[column][0] != splits[column - 1][0] for column in range(len(splits))]
@@ -102,7 +103,7 @@ def as_html(block):
 
 
 def state_class(text):
-    """The CSS class of a cell: what is wrong must be seen at a glance."""
+    """Returns the CSS class of a cell, which highlights failed and unfinished cases."""
     word = text.lower()
     if word.startswith(("diverged", "failed", "incorrect", "nan")):
         return "bad"

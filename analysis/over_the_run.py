@@ -1,4 +1,4 @@
-"""One run as small multiples: a panel for each value that the algorithm recorded, whatever it is, and one for the bytes sent."""
+"""Draws one run as small multiples: a panel for each value that the algorithm recorded, and one for the bytes sent."""
 
 import textwrap
 
@@ -9,14 +9,14 @@ from analysis.results_file import CLOCK
 
 
 def drawn_cases(grid):
-    """[(row, case)]: of each cell the first seed whose algorithm recorded something besides the clock."""
+    """Returns [(row, case)] with each cell's first seed that recorded more than the clock."""
     found = ((row, [case for case in cell.cases if case.run and case.run.evaluations and set(case.run.recorded) - {CLOCK}])
              for (row, _), cell in grid.cells.items())
     return [(row, cases[0]) for row, cases in found if cases]
 
 
 def over_the_run(grid, case, label, look):
-    """Figure, title and caption of one case."""
+    """Returns the figure, title and caption for one case."""
     run = case.run
     x, x_label = (run.seconds("virtual"), "virtual time (s)") if grid.clock == "virtual" else (run.rows["epoch"], "epochs")
     shown = {run.sentences[name]: values for name, values in run.recorded.items() if name != CLOCK}
@@ -36,5 +36,4 @@ def over_the_run(grid, case, label, look):
         if not (values < 0).any():
             axis.set_ylim(bottom=0)
     return figure, f"{label} at {case.options.get('skew', '')}, seed {case.options.get('seed', '')}", (
-        "What it recorded at each evaluation, and the bytes sent so far. Thin lines are workers, the thick one is their mean; one line "
-        "where all agree.")
+        "Recorded values and bytes sent at each evaluation. The thick line is the mean; thin lines show the workers if they differ.")

@@ -1,8 +1,6 @@
-"""Published numbers (results/published/*.csv), and the tables of them that own runs can fill (analysis/tables/*.toml; the README there says
-what they hold).
+"""Reads published numbers (results/published/*.csv) and the table files that map them to cases (analysis/tables/README.md).
 
-A table file names the CSV, its rows and columns by filters on the CSV's fields, and the set-up of the own cases that belong to each.
-as_sweep() makes a sweep from it, and analysis/reproduction.py sets the runs beside the numbers, so that no fact stands in two files.
+as_sweep() derives a sweep from a table file, and reproduction.py compares its runs with the published numbers.
 """
 
 import re
@@ -15,20 +13,20 @@ from analysis.toml_file import SweepError, read_toml
 ROOT = Path(__file__).resolve().parent.parent
 PUBLISHED = ROOT / "results" / "published"
 TABLES = ROOT / "analysis" / "tables"
-SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME, NAME-small.toml its twin for a laptop
+SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME; NAME-small.toml is its laptop version
 FIELDS = ("paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
           "epochs,source").split(",")
-RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")  # one number for all seeds, or one for each with | between
+RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")  # one rate for all seeds, or one per seed separated by |
 ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # metric: k of its top-k accuracy
-STEPS = "steps@"  # to the optimum of quadratics: each seed has the learning rate that is best for it, as published
+STEPS = "steps@"  # steps to the optimum of quadratics; as in the paper, each seed uses its best learning rate
 
 
 class BadTable(SweepError):
-    """One sentence: which published table, and why it cannot be used."""
+    """A table file or its CSV is missing or invalid."""
 
 
 def read_csv(path):
-    """Rows as {field: text}; values stay text, because some are `diverged`, a formula or a sentence."""
+    """Returns rows as {field: text}. Values remain text, because some are `diverged`, a formula or a sentence."""
     with open(path, newline="", encoding="utf-8-sig") as file:
         reader = DictReader(file)
         if tuple(reader.fieldnames or ()) != tuple(FIELDS):
@@ -38,20 +36,20 @@ def read_csv(path):
 
 @dataclass
 class Cell:
-    """One published number, and what an own case beside it must have."""
+    """One published number and the options of the cases that reproduce it."""
 
     row_label: str
     column_label: str
-    published: dict  # the row of the CSV; empty for a cell that nobody has published
+    published: dict  # the CSV row; empty for an unpublished cell
     metric: str  # METRIC or METRIC@TARGET of claims.number_of()
     margin: float  # in points of accuracy, else in % of the published value
-    ours: dict  # {option: allowed values, the published one first}; none: no algorithm of the suite is it
-    setup: dict  # {option: value} of what the paper used besides
-    differs: dict  # {what: what the paper used} that no option of the suite is: its cells are never comparable
+    ours: dict  # {option: allowed values, the published one first}; empty if the suite lacks the algorithm
+    setup: dict  # {option: value} for the rest of the paper's set-up
+    differs: dict  # {aspect: the paper's choice} that no option can express; such cells are never comparable
     own: dict  # the options of `ours` and `setup` that not all cells of the table share
     rates: dict  # {seed: the published learning rate}, under None if all seeds share it; empty if it is not known
-    last: int  # evaluations that an accuracy is the mean of
-    epoch: float  # of the evaluation that counts; None for the end of the run
+    last: int  # number of final evaluations to average
+    epoch: float  # epoch to compare at; None for the end of the run
 
     @property
     def counts_points(self):
@@ -64,12 +62,12 @@ class Table:
     title: str
     seeds: list
     cells: list
-    setup: dict  # {option: value} that all cells share, with what is assumed
-    assumed: dict  # of that what is not published, and own runs had to choose
-    against: dict  # options of the case that each cell is set against, none where its number stands for itself
-    replaced: set  # options that its small twin has of its own
+    setup: dict  # {option: value} shared by all cells, including `assumed`
+    assumed: dict  # options that the paper does not state and that we had to choose
+    against: dict  # options of the baseline case; empty if the numbers are absolute
+    replaced: set  # options that the NAME-small sweep overrides
     notes: list = field(default_factory=list)
-    axis: str = "skew"  # what the columns differ in
+    axis: str = "skew"  # the quantity that varies across columns
 
 
 def table_names():
@@ -81,12 +79,12 @@ def _texts(options):
 
 
 def closest(ours):
-    """Of each option the published value."""
+    """Returns the published value of each option."""
     return {key: value[0] if isinstance(value, list) else value for key, value in ours.items()}
 
 
 def load_table(name):
-    """Raises BadTable, also where a filter does not name exactly one published row."""
+    """Returns a Table. Raises BadTable if the file is invalid or a filter does not match exactly one published row."""
     path = TABLES / f"{name}.toml"
     if not path.is_file():
         raise BadTable(f"there is no table '{name}'; known: {', '.join(table_names())}")
@@ -103,8 +101,8 @@ def _read_table(name, path):
     entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
     seeds = content["seeds"] if isinstance(content["seeds"], list) else list(range(1, content["seeds"] + 1))
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
-    twin = SWEEPS / f"{name}-small.toml"
-    replaced = set(read_toml(twin)["defaults"]) if twin.is_file() else set()
+    small = SWEEPS / f"{name}-small.toml"
+    replaced = set(read_toml(small)["defaults"]) if small.is_file() else set()
     table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
                   against, replaced, content.get("notes", []), content.get("axis", "skew"))
     for row in content["row"]:
@@ -117,11 +115,11 @@ def _read_table(name, path):
             if len(found) != 1:
                 raise BadTable(f"{path.name}: {len(found)} published rows instead of one for '{row['label']}', {column['label']}")
             keys = {"last": 1, "epoch": None, **content, **column, **row}
-            ours, besides = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
-            rates = _rates(found[0], besides.pop("lr", ""), seeds, keys)
+            ours, extra = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
+            rates = _rates(found[0], extra.pop("lr", ""), seeds, keys)
             allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
             table.cells.append(Cell(row["label"], column["label"], found[0], keys["metric"], keys["margin"], allowed if row["ours"] else {},
-                                    {**setup, **besides}, content.get("differs", {}), {**besides, **closest(ours)}, rates, keys["last"],
+                                    {**setup, **extra}, content.get("differs", {}), {**extra, **closest(ours)}, rates, keys["last"],
                                     keys["epoch"]))
     return table
 
@@ -137,19 +135,19 @@ def _rates(entry, otherwise, seeds, keys):
     return dict(zip(seeds if len(rates) > 1 else [None], rates))
 
 
-def as_sweep(name, above, tunes):
-    """([defaults], [[grid]]) of a sweep whose cases fill a table, each cell at its published learning rate and, if the sweep `tunes`, at
-    one of its own; on quadratics at that alone. `above`: the sweep's own [defaults], which go above whatever the table says."""
+def as_sweep(name, overrides, tunes):
+    """Returns the ([defaults], [[grid]]) of a sweep that fills a table. Each cell runs at its published learning rate and, with
+    `tunes`, at a tuned one (quadratics: only at the tuned one). `overrides` are the sweep's [defaults], which take precedence."""
     table, grids = load_table(name), []
     for cell in table.cells:
-        for beside in [{}, *([table.against] if table.against else [])] if cell.ours else []:
-            options = {"seed": table.seeds, **cell.own, **beside}
-            options = {key: value for key, value in options.items() if key not in above}
-            if "lr" not in above and not (tunes and cell.metric.startswith(STEPS)):
+        for baseline in [{}, *([table.against] if table.against else [])] if cell.ours else []:
+            options = {"seed": table.seeds, **cell.own, **baseline}
+            options = {key: value for key, value in options.items() if key not in overrides}
+            if "lr" not in overrides and not (tunes and cell.metric.startswith(STEPS)):
                 grids += [{**options, "lr": rate} | ({} if seed is None else {"seed": seed}) for seed, rate in cell.rates.items()
-                          if seed in (None, above.get("seed", seed))]
-            grids += [options] if tunes or "lr" in above else []
+                          if seed in (None, overrides.get("seed", seed))]
+            grids += [options] if tunes or "lr" in overrides else []
     if not grids:
         raise BadTable(f"{name} has no published learning rates: its sweep needs 'lr' in [defaults] or a [tune] table")
-    defaults = {"eval-full": max(cell.last for cell in table.cells), **table.setup, **above}
+    defaults = {"eval-full": max(cell.last for cell in table.cells), **table.setup, **overrides}
     return defaults, [one for place, one in enumerate(grids) if one not in grids[:place]]

@@ -1,4 +1,4 @@
-"""Published numbers parse as their README says, every table file names rows that exist, and makes the cases of its sweeps."""
+"""Tests that the published CSVs match their README, and that each table file selects existing rows and generates its cases."""
 
 import math
 import re
@@ -18,7 +18,7 @@ class PublishedFilesTest(unittest.TestCase):
         self.assertEqual(counted, stated)
         self.assertEqual(sum(counted.values()), 1899)
 
-    def test_values_that_are_no_numbers_survive(self):
+    def test_non_numeric_values_are_kept(self):
         rows = {path.name: published.read_csv(path) for path in published.PUBLISHED.glob("*.csv")}
         others = [(name, row["value"]) for name, found in rows.items() for row in found if result_table.number(row["value"]) is None]
         self.assertEqual(sum(value == "diverged" for _, value in others), 7)
@@ -66,23 +66,23 @@ class SweepTest(unittest.TestCase):
     def test_a_table_makes_the_cases_that_fill_it(self):
         table, (defaults, grids) = published.load_table("relaysum-table2"), published.as_sweep("relaysum-table2", {"batch": 4}, True)
         self.assertEqual((defaults["model"], defaults["batch"], defaults["eval-full"]), ("vgg11", 4, 2))
-        self.assertEqual(len(grids), 2 * len(table.cells))  # at the published rate, and at one of its own
+        self.assertEqual(len(grids), 2 * len(table.cells))  # at the published rate and at a tuned one
         self.assertIn({"algorithm": "relaysgd", "topology": "double_binary_trees", "momentum": "0", "skew": "dirichlet-published:0.1",
                        "seed": [1, 2, 3], "lr": "0.6"}, grids)
 
-    def test_what_the_sweep_says_is_above_the_table(self):
+    def test_the_sweep_overrides_the_table(self):
         defaults, grids = published.as_sweep("relaysum-table2", {"lr": 0.02, "seed": 7}, False)
         self.assertEqual((defaults["lr"], defaults["seed"]), (0.02, 7))
         self.assertFalse([grid for grid in grids if "lr" in grid or "seed" in grid])
 
-    def test_the_driver_knows_every_small_twin(self):
+    def test_the_driver_accepts_every_small_sweep(self):
         twins = sorted(published.SWEEPS.glob("*-small.toml"))
         self.assertGreater(len(twins), 10)
         for path in twins:
             cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
             self.assertEqual(len(cases), len(papers.cases_of(path)), path)
             self.assertEqual(len({case.stem for case in cases if len(case.stem) <= 73}), len(cases), "names of files")
-            written = {case.config["algorithm"] for case in cases}  # without parameters at their defaults, as results have it
+            written = {case.config["algorithm"] for case in cases}  # default parameters are omitted, as in result files
             for cell in published.load_table(path.stem[:-len("-small")]).cells:
                 if "algorithm" in cell.ours:
                     self.assertTrue(written & set(cell.ours["algorithm"]), f"{path.stem} has no case for {cell.ours['algorithm']}")
@@ -96,7 +96,7 @@ class SweepTest(unittest.TestCase):
                 self.assertNotIsInstance(answer, sweep_file.SweepError)
                 self.assertEqual([key for key, value in options.items() if not result_table.same(answer[2][key], str(value))], [], name)
 
-    def test_tuned_rates_are_further_cases_where_published_ones_are_known(self):
+    def test_tuned_rates_add_cases_to_those_at_published_rates(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "sweep.toml"
@@ -116,7 +116,7 @@ class PapersTest(unittest.TestCase):
         self.assertEqual(papers.work([case], costs), (4000, 43600, 43.6))
         self.assertTrue(math.isnan(papers.work([{**case, "model": "other"}], costs)[1]))
 
-    def test_the_list_fits_a_terminal_and_knows_what_runs_took(self):
+    def test_the_list_fits_a_terminal_and_shows_logged_times(self):
         with tempfile.TemporaryDirectory() as folder:
             (Path(folder) / "qgm-introduction").mkdir()
             for name, seconds in (("a", 100), ("b", 20)):
@@ -124,7 +124,3 @@ class PapersTest(unittest.TestCase):
             text = layout.as_text(papers.block(Path(folder)))
         self.assertRegex(text, r"(?m)^  qgm-introduction .* 2 min$")
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
-
-
-if __name__ == "__main__":
-    unittest.main()

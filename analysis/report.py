@@ -3,7 +3,7 @@
     build/venv/bin/python -m analysis.report --sweep jobs/sweeps/first.toml [--target 80] [--last 2] [--metric average] [--clock virtual]
     build/venv/bin/python -m analysis.report --runs a.h5 b.h5 folder --out results/comparison
 
-A sweep that is still running, or has failed cases, gives a report of what there is, and says what is not.
+The report of an incomplete sweep covers the available results and lists the missing ones.
 """
 
 import argparse
@@ -17,8 +17,7 @@ from analysis import figures, layout, report_html, result_table, results_file, s
 def main(arguments=None):
     parser = argparse.ArgumentParser(prog="analysis.report", description=__doc__.splitlines()[0])
     table.add_arguments(parser)
-    parser.add_argument("--out", default="results/comparison", metavar="FOLDER",
-                        help="where the report of --runs goes; a sweep's stands beside its results")
+    parser.add_argument("--out", default="results/comparison", metavar="FOLDER", help="output folder for --runs; sweeps use their own")
     options = parser.parse_args(arguments)
     try:
         sweep = table.load(options, options.out)
@@ -35,17 +34,17 @@ def main(arguments=None):
 def report(sweep, target=None, last=1, metric="mean", clock=None):
     """Prints the table, then draws and writes into the sweep's folder."""
     grid = result_table.Grid(sweep.cases, metric, clock)
-    said = summary.summary(grid)
+    paragraph = summary.summary(grid)
     if sweep.brief and sweep.cases and not grid.without_classes():
         heading, _ = table.heading(sweep, ("dataset", "model", "workers", "epochs", "batch", "lr"))
         parts = [f"\n{layout.wrap(heading)}\n{layout.wrap(sweep.brief)}", layout.as_text(table.brief_block(sweep, grid, last)),
                  layout.wrap(summary.summary(grid, brief=True))]
     else:
-        parts = [table.heading_text(sweep), *map(layout.as_text, table.sweep_blocks(sweep, grid, target, last)), layout.wrap(said)]
+        parts = [table.heading_text(sweep), *map(layout.as_text, table.sweep_blocks(sweep, grid, target, last)), layout.wrap(paragraph)]
     print("\n\n".join(parts), end="\n\n", flush=True)
     drawn = figures.draw_figures(grid, sweep.folder / "figures")
     page = sweep.folder / "report.html"
-    text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), said, drawn)
+    text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), paragraph, drawn)
     page.write_text(text, encoding="utf-8", errors="surrogateescape")
     write_csv(sweep.cases, sweep.folder / "evaluations.csv")
     if drawn:
@@ -57,9 +56,7 @@ def report(sweep, target=None, last=1, metric="mean", clock=None):
 
 
 def write_csv(cases, path):
-    """A row per run and evaluation: which case, its options, and the columns of results/schema.md, those of several workers or ranks as
-    their mean; then what was recorded. `accuracy_worst` is the lowest worker's, `seconds_training` seconds_total without the evaluations,
-    `virtual_seconds` the slowest worker's."""
+    """Writes one row per run and evaluation. analysis/metrics.md describes the columns."""
     options = sorted({key for case in cases for key in case.options} - result_table.NOT_PART_OF_A_CASE)
     recorded = sorted({name for case in cases if case.run for name in case.run.recorded} - {results_file.CLOCK})
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
@@ -78,5 +75,5 @@ def write_csv(cases, path):
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # `| head` ends it quietly
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit quietly under `| head`
     sys.exit(main())

@@ -1,4 +1,4 @@
-"""The report of a sweep as one HTML page that needs nothing else: style and figures are inside, light, dark and on paper."""
+"""Renders the report of a sweep as one self-contained HTML page, styled for light mode, dark mode and print."""
 
 import html
 import re
@@ -6,7 +6,7 @@ import re
 from analysis import layout, result_table, table
 from analysis.figure_style import INK, QUIET
 
-SCALE = 1.5  # CSS pixels per point of a figure: the same for all, so that their letters are of one size
+SCALE = 1.5  # CSS pixels per point, the same for all figures so that their font sizes match
 
 CSS = """
 :root { color-scheme: light dark; --ink: #24292f; --quiet: #57606a; --line: #d0d7de; \
@@ -45,15 +45,15 @@ code { font: .85em/1.45 ui-monospace, monospace; background: var(--shade); paddi
 """
 
 
-def page(sweep, grid, blocks, said, figures):
-    """`blocks`: the wide form of table.sweep_blocks; `said`: the summary; `figures`: drawn ones."""
+def page(sweep, grid, blocks, paragraph, figures):
+    """Returns the page for the wide form of table.sweep_blocks(), a summary paragraph and the drawn figures."""
     heading = "".join(f'<p class="what">{html.escape(line)}</p>\n' for line in table.heading(sweep))
     parts = [
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n",
         '<meta name="viewport" content="width=device-width, initial-scale=1">\n',
         f"<title>skewbench: {html.escape(sweep.name)}</title>\n<style>{CSS}</style>\n</head>\n<body>\n",
         f"<h1>skewbench: {html.escape(sweep.name)}</h1>\n{heading}",
-        f"<p class=\"verdict\">{html.escape(said)}</p>\n" if sweep.cases else "",
+        f"<p class=\"verdict\">{html.escape(paragraph)}</p>\n" if sweep.cases else "",
         *(layout.as_html(block) for block in blocks),
         "<h2>Figures</h2>\n" if figures else "",
         *(figure_html(figure) for figure in figures),
@@ -71,7 +71,7 @@ def figure_html(figure):
 
 
 def inline_svg(text, name):
-    """An SVG file as an element of a page: no prologue, no references to anywhere, its own ids, and the page's text colours."""
+    """Prepares an SVG for embedding: removes the prologue and external references, prefixes ids and uses the page's text colours."""
     text = text[text.index("<svg"):]
     text = re.sub(r"<metadata>.*?</metadata>", "", text, flags=re.DOTALL)
     text = re.sub(r'\sxmlns(:\w+)?="[^"]*"', "", text)
@@ -81,21 +81,20 @@ def inline_svg(text, name):
     text = re.sub(r'\bid="([^"]+)"', rf'id="{name}-\1"', text)
     text = re.sub(r'href="#([^"]+)"', rf'href="#{name}-\1"', text)
     text = re.sub(r"url\(#([^)]+)\)", rf"url(#{name}-\1)", text)
-    # The white sheet behind the figure goes, so that the page's shows.
+    # Make the figure's white background transparent.
     text = re.sub(r'(<g id="[^"]*-patch_1">\s*<path [^>]*style="fill: )#ffffff', r"\1none", text, count=1)
     return text.replace(INK, "var(--ink)").replace(QUIET, "var(--quiet)")
 
 
 def case_html(case):
-    name = case.name or table.short_name(case)
     state = f'<span class="{layout.state_class(case.state)}">{html.escape(case.state)}</span>'
     facts = {"reason": case.reason, **case_facts(case)}
     rows = "".join(f"<dt>{html.escape(key)}</dt><dd>{html.escape(value)}</dd>" for key, value in facts.items() if value)
-    return f"<details><summary>{state} <code>{html.escape(name)}</code></summary><dl>{rows}</dl></details>\n"
+    return f"<details><summary>{state} <code>{html.escape(case.name)}</code></summary><dl>{rows}</dl></details>\n"
 
 
 def case_facts(case):
-    """{name: text} of what the page says about one case."""
+    """Returns {label: text} for the details of one case."""
     run = case.run
     if run is None:
         return {"options": " ".join(f"--{key} {value}" for key, value in case.options.items() if value)}
@@ -107,7 +106,7 @@ def case_facts(case):
                                for metric, name in result_table.METRICS.items()) + f", {run.rows['evaluated_samples'][-1]} samples",
             "payload per worker": result_table.bytes_text(run.payload_per_worker()[-1]),
             "wire per worker": result_table.bytes_text(run.rows["wire_bytes"][-1].mean()),
-            "training time": result_table.seconds_text(run.seconds()[-1]) + (" (oversubscribed: no timing)" if run.oversubscribed else ""),
+            "training time": result_table.seconds_text(run.seconds()[-1]) + (" (oversubscribed, unreliable)" if run.oversubscribed else ""),
             "virtual time": result_table.seconds_text(run.seconds("virtual")[-1]),
             "slowest rank": ", ".join(f"{phase} {result_table.seconds_text(run.rows['seconds_' + phase][-1].max())}"
                                       for phase in ("compute", "exchange", "wait", "mix", "evaluation")),

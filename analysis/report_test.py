@@ -1,4 +1,4 @@
-"""The report: self-contained, complete for partial sweeps, and its summary computed from the numbers."""
+"""Tests that the report is self-contained, covers partial sweeps and derives its summary from the numbers."""
 
 import contextlib
 import csv
@@ -55,13 +55,13 @@ class ReportTest(ExampleRuns):
         page = Page(text)
         words = "".join(page.words)
         for case in sweep.cases:
-            self.assertIn(case.case or "relaysgd group ring label:100 n2 seed", words.replace(" seed1", " seed"))
+            self.assertIn(case.case, words)
         for state in ("PASSED", "RUNNING", "MISSING"):
             self.assertIn(state, words)
             self.assertIn(state, printed)
         self.assertIn("bad.h5", words)
         self.assertIn(str(self.folder / "report.html"), printed)
-        # It needs nothing else, its ids are unique, and its references resolve.
+        # The page is self-contained, its ids are unique, and its references resolve.
         self.assertNotRegex(text, r"https?:|//\w+\.\w")
         self.assertFalse({"link", "script", "iframe", "img"} & set(page.tags))
         ids = [value for name, value in page.attributes if name == "id"]
@@ -100,7 +100,7 @@ class ReportTest(ExampleRuns):
             self.assertIn("evaluated: 2 of 16", layout.as_text(block))
         self.assertIn("samples, from 640 to 5,120", layout.as_text(table.brief_block(sweep, grid)))
 
-    def test_what_a_run_recorded_is_drawn_for_the_first_seed_of_a_cell(self):
+    def test_recorded_values_are_drawn_for_the_first_seed_of_a_cell(self):
         values = [[0, 0], [1, 2]]
         for seed in ("1", "2"):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"algorithm": "x", "seed": seed},
@@ -121,7 +121,7 @@ class ReportTest(ExampleRuns):
             self.write([[0.1] * int(workers), [0.9] * int(workers)], {"workers": workers})
         self.assertIsNotNone(figures.scaling(result_table.Grid(self.sweep().cases)))
 
-    def test_any_runs_are_compared_with_every_option_in_which_they_differ(self):
+    def test_a_comparison_shows_every_option_that_differs(self):
         few = self.write([[0.1, 0.1], [0.9, 0.7]], {"lr": "0.1"}, average=[0.1, 0.85])
         many = write_example(self.runs / "elsewhere", {"workers": "4", "skew": "label:100"}, accuracy=[[0.1] * 4, [0.5] * 4])
         again = Path(shutil.copytree(self.folder, self.runs / "again")) / few.name
@@ -169,7 +169,7 @@ class ReportTest(ExampleRuns):
 
 
 class SummaryTest(unittest.TestCase):
-    def said(self, accuracies, **more):
+    def paragraph(self, accuracies, **more):
         with tempfile.TemporaryDirectory() as folder:
             for (algorithm, skew), value in accuracies.items():
                 write_example(folder, {"workers": "2", "algorithm": algorithm, "skew": skew}, accuracy=[[0.1, 0.1], [value, value]],
@@ -177,25 +177,25 @@ class SummaryTest(unittest.TestCase):
             return summary.summary(result_table.Grid(sweep_cases.load_folder(folder).cases))
 
     def test_drops_are_computed_and_sorted(self):
-        said = self.said({("d_psgd", "iid"): 0.88, ("d_psgd", "label:100"): 0.30, ("relaysgd", "iid"): 0.857,
+        paragraph = self.paragraph({("d_psgd", "iid"): 0.88, ("d_psgd", "label:100"): 0.30, ("relaysgd", "iid"): 0.857,
                           ("relaysgd", "label:100"): 0.792, ("all_reduce_sgd", "iid"): 0.886, ("all_reduce_sgd", "label:100"): 0.89})
-        self.assertIn("all_reduce_sgd 88.6 → 89.0 % (+0.4), relaysgd 85.7 → 79.2 % (-6.5)", said)
-        self.assertIn("Not so: d_psgd 88.0 → 30.0 % (-58.0)", said)
-        self.assertIn("One seed:", said)
+        self.assertIn("all_reduce_sgd 88.6 → 89.0 % (+0.4), relaysgd 85.7 → 79.2 % (-6.5)", paragraph)
+        self.assertIn("Larger losses: d_psgd 88.0 → 30.0 % (-58.0)", paragraph)
+        self.assertIn("One seed:", paragraph)
 
     def test_nothing_is_claimed_about_missing_nan_or_diverged(self):
-        said = self.said({("d_psgd", "iid"): 0.88, ("relaysgd", "iid"): NAN, ("relaysgd", "label:100"): 0.8,
+        paragraph = self.paragraph({("d_psgd", "iid"): 0.88, ("relaysgd", "iid"): NAN, ("relaysgd", "label:100"): 0.8,
                           ("x", "iid"): 0.9, ("x", "label:100"): 0.9}, x={"verdict": "DIVERGED"})
-        self.assertNotIn("→", said)
-        self.assertIn("Diverged at iid or label:100: x", said)
-        self.assertIn("No statement about d_psgd, relaysgd", said)
+        self.assertNotIn("→", paragraph)
+        self.assertIn("Diverged at iid or label:100: x", paragraph)
+        self.assertIn("No conclusion for d_psgd, relaysgd", paragraph)
 
-    def test_one_class_mix_says_nothing_about_skew(self):
-        self.assertIn("one class mix", self.said({("d_psgd", "iid"): 0.9}))
+    def test_a_single_skew_gives_no_conclusion(self):
+        self.assertIn("the same skew", self.paragraph({("d_psgd", "iid"): 0.9}))
 
 
 class StyleTest(unittest.TestCase):
-    def test_names_are_moved_apart_and_no_further(self):
+    def test_labels_move_apart_as_little_as_possible(self):
         np.testing.assert_allclose(figure_style.spread([0.5, 0.9], 0.1), [0.5, 0.9])
         np.testing.assert_allclose(figure_style.spread([0.52, 0.5], 0.1), [0.56, 0.46])
         positions = sorted(figure_style.spread([0.98, 0.99, 1.0, 0.2], 0.1))
@@ -207,7 +207,3 @@ class StyleTest(unittest.TestCase):
         self.assertEqual(len({(look["color"], look["linestyle"], look["marker"]) for look in looks}), 32)
         self.assertEqual(len({look["color"] for look in looks[:12]}), 12)
         self.assertEqual([look["color"] for look in looks[1:3]], [figure_style.COLOURS[name] for name in ("relaysgd", "d_psgd")])
-
-
-if __name__ == "__main__":
-    unittest.main()

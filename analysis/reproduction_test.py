@@ -1,13 +1,12 @@
-"""Own runs beside published numbers: which belong to a cell, and the verdict on them."""
+"""Tests how runs are matched to published cells and judged."""
 
-import tempfile
 import unittest
-from pathlib import Path
 
 from analysis import layout, reproduction, sweep_cases, table
 from analysis.example_results import write_example
+from analysis.fixture import FolderTest
 
-# As the paper behind quagmire-norms has it.
+# The set-up of the paper behind quagmire-norms.
 SETUP = {"dataset": "cifar10", "lr": "0.01", "epochs": "128", "batch": "20", "lr-schedule": "decay:64:0.1,decay:96:0.1",
          "weight-decay": "5e-4", "momentum-kind": "heavy_ball", "running-stats": "mixed", "pixels": "0..255-mean"}
 
@@ -25,18 +24,13 @@ class VerdictTest(unittest.TestCase):
         self.assertAlmostEqual(reproduction.interval([2, 8], is_ratio=True)[0], 4)
 
 
-class CompareTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.runs = Path(folder.name)
-
+class CompareTest(FolderTest):
     def write(self, options, accuracy, folder="first", **more):
         options = {"algorithm": "all_reduce_sgd", "topology": "complete", "workers": "5", "dataset": "cifar10", **options}
-        write_example(self.runs / folder, options, accuracy=[[0.1] * 5, [accuracy] * 5], **more)
+        write_example(self.folder / folder, options, accuracy=[[0.1] * 5, [accuracy] * 5], **more)
 
     def rows(self, name="quagmire-norms"):
-        block = table.published_block(name, self.runs)
+        block = table.published_block(name, self.folder)
         return {(row[0], row[1]): row[2:] for row in block.rows}, layout.as_text(block)
 
     def test_cells_without_a_run_say_not_run(self):
@@ -54,7 +48,7 @@ class CompareTest(unittest.TestCase):
         rows, _ = self.rows()
         self.assertEqual(rows["BSP, GroupNorm", "iid"], ["78.9", "79.0 [78.5, 79.5] n=3", "AGREES"])
 
-    def test_one_seed_decides_nothing(self):
+    def test_one_seed_is_undecided(self):
         self.write_as_published([0.789])
         self.assertEqual(self.rows()[0]["BSP, GroupNorm", "iid"], ["78.9", "78.9 n=1", "UNDECIDED"])
 
@@ -80,8 +74,8 @@ class CompareTest(unittest.TestCase):
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
 
     def test_evaluations_on_a_part_of_the_test_set_are_not_compared(self):
-        self.write({"workers": "16", "momentum": "0"}, 0.80)  # the example's first evaluation is on a part
-        self.assertIn("test images all / a part", " ".join(self.rows("relaysum-table2")[1].split()))
+        self.write({"workers": "16", "momentum": "0"}, 0.80)  # the example's first evaluation is on a subset
+        self.assertIn("test images all / a subset", " ".join(self.rows("relaysum-table2")[1].split()))
         self.assertNotIn("test images", self.rows()[1])
 
     def test_steps_on_quadratics_are_counted_to_half_the_published_distance(self):
@@ -89,27 +83,27 @@ class CompareTest(unittest.TestCase):
                    "weight-decay": "0"}
         runs = [("1", "1", [9, 3 + 0.9e-6, 3 + 0.4e-6]), ("2", "2", [9, 3 + 0.4e-6, 3]), ("2", "3", [9, 4, 3])]  # after 0, 10 and 20 steps
         for seed, rate, losses in runs:
-            write_example(self.runs / "q", {**options, "seed": seed, "lr": rate}, accuracy=[[float("nan")] * 6] * 3, loss_of_average=losses,
-                          lowest_loss=3)
+            write_example(self.folder / "q", {**options, "seed": seed, "lr": rate}, accuracy=[[float("nan")] * 6] * 3,
+                          loss_of_average=losses, lowest_loss=3)
         rows, text = self.rows("relaysum-figure2")
         self.assertEqual(rows["RelaySGD, chain", "6"][:2], ["20.8 ± 1.23", "15.0 [-48.5, 78.5] n=2"])
         self.assertNotIn("accuracy", text)
-        write_example(self.runs / "q", {**options, "algorithm": "all_reduce_sgd", "topology": "complete"},
+        write_example(self.folder / "q", {**options, "algorithm": "all_reduce_sgd", "topology": "complete"},
                       accuracy=[[float("nan")] * 6] * 3, lowest_loss=3)
         self.assertEqual(self.rows("relaysum-table2")[0]["all-reduce", "iid"][1:], ["-", "NOT RUN"])
 
-    def test_a_diverged_run_counts_as_guessing(self):
+    def test_a_diverged_run_counts_as_chance_accuracy(self):
         self.write(SETUP, 0.80, verdict="DIVERGED")
         self.assertEqual(self.rows()[0]["BSP, GroupNorm", "iid"], ["78.9", "10.0 n=1", "UNDECIDED"])
 
     def test_a_sweep_shows_the_published_cells_that_belong_to_it(self):
         self.write({"dataset": "fashion_mnist"}, 0.80)
-        sweep = sweep_cases.load_folder(self.runs / "first")
+        sweep = sweep_cases.load_folder(self.folder / "first")
         self.assertIsNone(table.paper_block(sweep))
         sweep.table = "quagmire-norms"
         self.assertEqual([row[-1] for row in table.paper_block(sweep).rows], ["NOT COMPARABLE"])
 
-    def test_a_ratio_is_of_runs_that_differ_in_the_algorithm_alone(self):
+    def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(self):
         options = {**SETUP, "model": "alexnet", "norm": "none", "skew": "label:60", "augment": "mirror", "lr": "0.001"}
         self.write({**options, "algorithm": "skewscout:updates=mean"}, 0.80, payload_per_step=100)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])
@@ -118,13 +112,9 @@ class CompareTest(unittest.TestCase):
         self.write(options, 0.80, payload_per_step=1000)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "10.0 n=1", "UNDECIDED"])
 
-    def test_a_small_twin_fills_cells_of_networks_that_it_replaces(self):
+    def test_a_small_sweep_fills_the_cells_of_the_models_it_replaces(self):
         options = {**SETUP, "algorithm": "fedavg", "dataset": "fashion_mnist"}  # with LeNet and group norm
         self.write(options, 0.60, "other")
         self.assertEqual(self.rows("quagmire-models")[0]["AlexNet, FedAvg", "iid"][1:], ["-", "NOT RUN"])
         self.write(options, 0.60, "quagmire-models-small")
         self.assertEqual(self.rows("quagmire-models")[0]["AlexNet, FedAvg", "iid"][1:], ["60.0 n=1", "NOT COMPARABLE"])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -14,22 +14,22 @@ ROW_OPTIONS = ("algorithm", "norm", "topology")
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
 METRICS = {"mean": "mean worker", "worst": "worst worker", "average": "averaged model", "top5": "mean worker's top 5"}
 CLOCKS = {"measured": "training time", "virtual": "virtual time"}
-OWN_CLOCK = re.compile(r"/(sample-time|latency|bandwidth|stream)=")  # in a case string: an option is not at its default
+OWN_CLOCK = re.compile(r"/(sample-time|latency|bandwidth|stream)=")  # matches case strings that configure the virtual clock
 SUBOPTIMALITY = 0.5e-6  # above the lowest loss: 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours
-# Worst first: what a row's verdict column names when its cases differ.
+# Ordered worst first. The verdict column shows the worst state in its row.
 STATES = ("DIVERGED", "FAILED", "UNREADABLE", "MISSING", "INTERRUPTED", "QUEUED", "RUNNING", "NOT_VERIFIED", "OUTDATED", "PASSED")
 
 
 @dataclass
 class Case:
-    """One case of a sweep, with its run if there is a readable file of it. `state` is one of STATES or another verdict."""
+    """The outcome of one case, with its run if a file is readable. `state` is one of STATES or another verdict."""
 
     options: dict
     case: str
     state: str
     run: object = None
     reason: str = ""
-    outdated: bool = False  # the run is of a driver built from other sources
+    outdated: bool = False  # the run was produced by different sources
 
     def __post_init__(self):
         if "skew" in self.options:  # the seeds of a published split share a column
@@ -37,7 +37,7 @@ class Case:
 
     @property
     def name(self):
-        """The case, and what tells this run from others of it."""
+        """The case string followed by its variant."""
         return sweep_file.full_name(self.case, self.options)
 
     @property
@@ -49,7 +49,7 @@ class Case:
         return self.complete and self.run.evaluations > 0
 
     def numbers(self, metric, last=1):
-        """Accuracy in percent over the `last` evaluations (fewer if there are fewer), NaN if one of them is NaN. None without any."""
+        """Returns the mean accuracy in percent over up to `last` evaluations, or None if there are none. NaN propagates."""
         if self.run is None or self.run.evaluations == 0:
             return None
         return self.run.at_the_end(self.run.accuracy_percent(metric), last)
@@ -66,11 +66,11 @@ class Cell:
         return self.cases[0].options.get("skew", "")
 
     def accuracy(self, metric, last=1):
-        """Of each finished case that did not diverge."""
+        """Returns the accuracy of each finished case that did not diverge."""
         return [case.numbers(metric, last) for case in self.cases if case.finished and case.state != "DIVERGED"]
 
     def accuracy_text(self, metric, last=1):
-        """88.6, 88.6±0.2, 88.6±0.2 (2/3) where a seed is missing, diverged, (74.1) for an unfinished run, missing, failed, nan."""
+        """Formats the cell: 88.6, 88.6±0.2, 88.6±0.2 (2/3) if a seed is missing, (74.1) if unfinished, nan, or a state such as failed."""
         total = len(self.cases)
         diverged = sum(case.state == "DIVERGED" for case in self.cases)
         if diverged:  # a mean over the survivors would hide it
@@ -79,24 +79,24 @@ class Cell:
             spread = f"±{np.std(values, ddof=1):.1f}" if len(values) > 1 and not np.isnan(values).any() else ""
             return f"{np.mean(values):.1f}{spread}" + (f" ({len(values)}/{total})" if len(values) < total else "")
         begun = [value for case in self.cases if case.state in ("RUNNING", "INTERRUPTED") and (value := case.numbers(metric)) is not None]
-        return f"({np.mean(begun):.1f})" if begun else self.worst_state().lower()
+        return f"({np.mean(begun):.1f})" if begun else worst_state(self.cases).lower()
 
     def loss_text(self):
         """Loss of the averaged model at the last evaluation, mean over finished seeds, for tasks without an accuracy."""
         if any(case.state == "DIVERGED" for case in self.cases):
             return "diverged"
         values = [case.run.rows["loss_of_average"][-1] for case in self.cases if case.finished]
-        return f"{np.mean(values):.4g}" if values else self.worst_state().lower()
+        return f"{np.mean(values):.4g}" if values else worst_state(self.cases).lower()
 
     def cost_text(self, target, cost):
-        """`payload`, or seconds by one of CLOCKS, until the mean worker's accuracy first reached `target` percent; - if it never did.
+        """Formats the cost (`payload` or one of CLOCKS) until the mean worker first reached `target` percent.
 
-        - (1/3) where it did on one of three seeds, 12 MB (2/3) where it did on both that have run; on a star ↑1 MB ↓12 MB.
+        Examples: "-" if never, "- (1/3)" on one of three seeds, "12 MB (2/3)" on both seeds that have run, "↑1 MB ↓12 MB" on a star.
         """
         tried = [case for case in self.cases if case.run is not None]
         reached = [value for case in tried if (value := cost_to_target(case, target, cost)) is not None]
         if not tried:
-            return self.worst_state().lower()
+            return worst_state(self.cases).lower()
         share = f" ({len(reached)}/{len(self.cases)})" if 0 < len(reached) < len(self.cases) else ""
         if len(reached) < len(tried):
             return "-" + share
@@ -113,18 +113,15 @@ class Cell:
         sent = [case.run.payload_per_worker()[-1] for case in self.cases if case.finished and case.state != "DIVERGED"]
         return bytes_text(np.mean(sent)) if sent else "-"
 
-    def worst_state(self):
-        return worst_state(self.cases)
-
     @property
     def outdated(self):
         return any(case.outdated for case in self.cases)
 
 
 def cost_to_target(case, target, cost):
-    """Of the first evaluation whose mean accuracy over workers is at least `target` percent: no interpolation. Bytes on a star: [up, down].
+    """Returns the cost at the first evaluation with a mean accuracy of at least `target` percent, without interpolation.
 
-    None if there is none, and for a run that diverged later: it has no speed.
+    Bytes on a star are [up, down]. Returns None if the target is never reached or the run diverged.
     """
     if case.run is None or case.run.evaluations == 0 or case.state == "DIVERGED":
         return None
@@ -148,23 +145,23 @@ def sampling_notes(counts):
 
 
 def tally(cases):
-    """2 FAILED, 12 PASSED"""
+    """Counts the cases by state, as in "2 FAILED, 12 PASSED"."""
     states = [case.state for case in cases]
     return ", ".join(f"{states.count(state)} {state}" for state in STATES if state in states)
 
 
 def verdict_text(cases):
-    """PASSED if all are; else the worst state, with how many are in it when there are several cases."""
+    """Returns the worst state of the cases, with a count unless all share it."""
     worst = worst_state(cases)
     count = sum(case.state == worst for case in cases)
     return worst if count == len(cases) else f"{worst} {count}/{len(cases)}"
 
 
 class Grid:
-    """All cells of a sweep. `rows`: tuples of option values, `row_options` their names; `skews`: from even to uneven class mixes.
+    """All cells of a sweep. `rows` are tuples with the values of `row_options`. `skews` are ordered from weakest to strongest.
 
-    `metric`, one of METRICS, is the accuracy that figures and summary show; tables have all, top-5 only where it is asked for.
-    `clock`, one of CLOCKS, is what seconds are counted by; None: the virtual one where a case sets it.
+    `metric`, one of METRICS, selects the accuracy for the figures and the summary. Tables show all of them, but top-5 only on request.
+    `clock` is one of CLOCKS. It defaults to the virtual clock if any case configures it.
     """
 
     def __init__(self, cases, metric="mean", clock=None):
@@ -183,30 +180,30 @@ class Grid:
         self.skews = sorted({skew for _, skew in cells}, key=self._skew_order)
 
     def cell(self, row, skew):
-        """None where the sweep has no such case."""
+        """Returns a Cell, or None if the sweep has no such case."""
         return self.cells.get((row, skew))
 
     def row_cases(self, row):
         return [case for (its_row, _), cell in self.cells.items() if its_row == row for case in cell.cases]
 
     def label_skew(self, skew):
-        """Measured on the class histograms (Run.label_skew), mean over the runs that have one; None without any."""
+        """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has a class histogram."""
         values = [value for case in self.cases if case.options.get("skew") == skew and case.run is not None
                   and (value := case.run.label_skew()) is not None]
         return float(np.mean(values)) if values else None
 
     def without_classes(self):
-        """Whether there are runs, and none of them has an accuracy of the averaged model that is a number."""
+        """Returns whether there are runs and none has a finite accuracy, as with quadratics."""
         runs = [case.run for case in self.cases if case.run is not None and case.run.evaluations > 0]
         return bool(runs) and not any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in runs)
 
     def constant_options(self):
-        """Options that have one value in all cases, those that are columns or rows included."""
+        """Returns the options that have the same value in all cases."""
         first = max((case.options for case in self.cases), key=len, default={})
         return {key: value for key, value in first.items() if all(case.options.get(key, value) == value for case in self.cases)}
 
     def _skew_order(self, skew):
-        """iid first, then by family and strength; the measured skew decides between families where it is known."""
+        """Sort key: iid first, then by measured skew if known, then by family and strength."""
         name, _, argument = skew.partition(":")
         strength = number(argument)
         if strength is not None and name.startswith("dirichlet"):
@@ -216,10 +213,7 @@ class Grid:
 
 
 def _further_row_options(cases):
-    """Every other option that takes several values: a row says all in which it differs from another.
-
-    What a case does not state, as one of an older driver, is unknown, not another value.
-    """
+    """Returns the other options that vary between cases. An option that a case lacks, as with older drivers, does not count as varying."""
     values = {}
     for case in cases:
         for key, value in case.options.items():
@@ -230,7 +224,7 @@ def _further_row_options(cases):
 
 
 def _rates_are_tuned(cases, further):
-    """Whether each cell and seed has one learning rate, and rows would fall apart if they named it."""
+    """Returns whether each cell and seed has one learning rate, and listing it as an option would split rows."""
     def count(*options):
         return len({tuple(case.options.get(option) for option in options) for case in cases})
 
@@ -239,7 +233,7 @@ def _rates_are_tuned(cases, further):
 
 
 def number(text):
-    """As a finite float, or None."""
+    """Parses a finite float, or returns None."""
     try:
         value = float(text)
     except ValueError:
@@ -248,7 +242,7 @@ def number(text):
 
 
 def same(left, right):
-    """Whether two option values are the same: 0.10 and 0.1 are. Either may be None."""
+    """Compares two option values, numerically if possible (0.10 equals 0.1). Either may be None."""
     if left is None or right is None or left == right:
         return left == right
     left = number(left)
@@ -261,7 +255,7 @@ def _natural(text):
 
 
 def bytes_text(count):
-    """Decimal units with three digits: 1.23 MB."""
+    """Formats bytes in decimal units with three digits, such as 1.23 MB."""
     for unit in ("B", "kB", "MB", "GB", "TB"):
         if abs(count) < 999.5 or unit == "TB":
             break

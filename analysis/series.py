@@ -1,4 +1,4 @@
-"""Which runs are one series of a figure, what it is called, and how it looks."""
+"""Groups runs into the series of a figure, and gives each series a label and a style."""
 
 from dataclasses import dataclass
 
@@ -10,7 +10,7 @@ from analysis.figure_style import looks_of
 
 @dataclass
 class Line:
-    """What one series shows in one panel: its row of the grid, and its finished or running cases there."""
+    """One series in one panel: a row of the grid and its finished or running cases."""
 
     row: tuple
     label: str
@@ -18,7 +18,7 @@ class Line:
     cases: list
 
     def mean_over_seeds(self, values):
-        """`values(run)` [E], cut to the shortest seed and averaged."""
+        """Returns the mean of `values(run)` over seeds for each evaluation, truncated to the shortest run."""
         series = [values(case.run) for case in self.cases]
         length = min(len(one) for one in series)
         return np.mean([one[:length] for one in series], axis=0)
@@ -29,12 +29,12 @@ class Line:
 
     @property
     def finished(self):
-        """Without any where a seed diverged."""
+        """The finished cases, or none if any seed diverged."""
         return [case for case in self.cases if case.finished and not self.diverged]
 
 
 def series_labels(grid):
-    """{row: shortest name}: the algorithm, and what else tells it from other rows of that algorithm, worker counts aside."""
+    """Returns {row: label}: the algorithm and the options that distinguish its rows, except for the worker count."""
     labels = {}
     for row in grid.rows:
         alike = [other for other in grid.rows if other[0] == row[0]]
@@ -52,7 +52,7 @@ def _option_text(option, value):
 
 
 def series_looks(grid):
-    """{row: plot arguments}: rows that differ in their worker count alone are one series."""
+    """Returns {row: plot arguments}. Rows that differ only in their worker count form one series."""
     series = {row: tuple(value for option, value in zip(grid.row_options, row) if option != "workers") for row in grid.rows}
     distinct = list(dict.fromkeys(series.values()))
     looks = dict(zip(distinct, looks_of([one[0] for one in distinct])))
@@ -60,7 +60,7 @@ def series_looks(grid):
 
 
 def lines_by_place(grid):
-    """{(skew, workers): Lines}, from few to many workers, and from even to uneven class mixes."""
+    """Returns {(skew, workers): Lines}, ordered by worker count and then by skew."""
     labels, looks = series_labels(grid), series_looks(grid)
     places = {}
     for skew in grid.skews:

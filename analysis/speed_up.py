@@ -1,7 +1,6 @@
-"""Speed-up and efficiency, where a sweep states several numbers of ranks or nodes: the table of them.
+"""Computes speed-up and efficiency for sweeps that vary the number of ranks or nodes.
 
-Strong scaling: the same workers on more ranks. Weak scaling: as many workers on each rank. Both compare samples a second with those on
-the fewest ranks of the series, so that perfect scaling has the same line in both, an efficiency of 100 %.
+Both KINDS of scaling compare throughput with the series' smallest rank count, so perfect scaling is 100 % efficiency in both.
 """
 
 from dataclasses import dataclass
@@ -11,18 +10,19 @@ import numpy as np
 from analysis import layout
 from analysis.comm_results import time_text
 
-KINDS = {"strong": "the same workers on more ranks", "weak": "as many workers on each rank"}
+KINDS = {"strong": "fixed number of workers", "weak": "fixed workers per rank"}
+DEFINITION = "Speed-up is throughput (excluding evaluation) relative to the smallest rank count. Efficiency is its share of the ideal."
 
 
 @dataclass
 class Point:
-    """The runs of a cell, one a seed: their means."""
+    """The means over the seeds of one cell."""
 
-    options: dict  # what tells its cell from others
+    options: dict  # the options that identify the cell
     workers: int
     ranks: int
-    rate: float  # samples a second, evaluations left out
-    seconds_a_step: float
+    rate: float  # samples per second, excluding evaluation
+    step_seconds: float
     oversubscribed: bool
 
 
@@ -30,29 +30,29 @@ class Point:
 class Series:
     kind: str
     name: str
-    points: list  # from few to many ranks
+    points: list  # by increasing rank count
 
     def speed_up(self, point):
         return point.rate / self.points[0].rate
 
     def efficiency(self, point):
-        """In percent."""
+        """Returns the efficiency in percent."""
         return 100 * self.speed_up(point) * self.points[0].ranks / point.ranks
 
 
 def series_of(grid):
-    """All Series of a cells.Grid."""
+    """Returns all Series of a result_table.Grid."""
     points = [point for (row, skew), cell in grid.cells.items()
               if (point := _point({**dict(zip(grid.row_options, row)), "skew": skew}, cell))]
     found = []
     for kind in KINDS:
         groups = {}
         for point in points:
-            size = f"{point.workers} workers" if kind == "strong" else f"{point.workers / point.ranks:g} workers a rank"
+            size = f"{point.workers} workers" if kind == "strong" else f"{point.workers / point.ranks:g} workers per rank"
             same = {name: value for name, value in point.options.items() if name not in ("ranks", "nodes", "workers")}
             groups.setdefault((size, *same.items()), []).append(point)
         for key, group in list(groups.items()):
-            if len({point.ranks for point in group}) < len(group):  # as many ranks on several numbers of nodes
+            if len({point.ranks for point in group}) < len(group):  # the same rank count on different node counts
                 for point in groups.pop(key):
                     groups.setdefault((*key, ("nodes", point.options["nodes"])), []).append(point)
         groups = {key: sorted(group, key=lambda point: point.ranks) for key, group in groups.items() if len(group) > 1}
@@ -65,7 +65,7 @@ def series_of(grid):
 
 
 def _point(options, cell):
-    """None where nothing has finished, or the sweep leaves the number of ranks to the machine."""
+    """Returns a Point, or None if no case has finished or the sweep sets neither ranks nor nodes."""
     runs = [case.run for case in cell.cases if case.finished and case.state != "DIVERGED" and {"ranks", "nodes"} & set(case.options)]
     if not runs or not all(run.seconds()[-1] > 0 for run in runs):
         return None
@@ -75,21 +75,20 @@ def _point(options, cell):
 
 
 def block(grid):
-    """The table, None without any series."""
+    """Returns the table, or None if there is no series."""
     rows, marked = [], False
     for series in series_of(grid):
         for point in series.points:
             mark = "*" if point.oversubscribed else ""
             marked = marked or point.oversubscribed
-            rows.append([f"{series.kind}, {series.name}", str(point.ranks), f"{time_text(point.seconds_a_step)}{mark}",
+            rows.append([f"{series.kind}, {series.name}", str(point.ranks), f"{time_text(point.step_seconds)}{mark}",
                          f"{point.rate:.0f}{mark}", f"{series.speed_up(point):.2f}{mark}", f"{series.efficiency(point):.0f} %{mark}"])
     if not rows:
         return None
     notes = [f"{kind} scaling: {what}" for kind, what in KINDS.items() if any(row[0].startswith(kind) for row in rows)]
-    notes.append("speed-up: samples a second over those on the fewest ranks; efficiency: its share of what so many ranks could bring; "
-                 "without evaluation")
+    notes.append(DEFINITION)
     if any(series.efficiency(point) > 105 for series in series_of(grid) for point in series.points):
-        notes.append("above 100 %: something else slowed the run on the fewest ranks, or it outgrew a cache; run them again")
+        notes.append("above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat the runs")
     if marked:
-        notes.append("*: more ranks than cores, these times are no timings")
-    return layout.Block("Speed-up by ranks", ["scaling", "ranks", "a step", "samples/s", "speed-up", "efficiency"], rows, 1, notes)
+        notes.append("*: more ranks than cores, so these times are unreliable")
+    return layout.Block("Speed-up by ranks", ["scaling", "ranks", "step", "samples/s", "speed-up", "efficiency"], rows, 1, notes)

@@ -1,11 +1,11 @@
 """The figure of speed-up and efficiency against ranks."""
 
-from analysis.figure_style import NAME_HEIGHT, QUIET, looks_of, name_lines, panels, ticker
-from analysis.speed_up import KINDS, series_of
+from analysis.figure_style import NAME_HEIGHT, QUIET, fixed_ticks, looks_of, name_lines, panels
+from analysis.speed_up import DEFINITION, KINDS, series_of
 
 
 def figure(grid):
-    """A row of panels for each kind: speed-up and efficiency against ranks."""
+    """Draws one row of panels for each kind of scaling."""
     kinds = {}
     for series in series_of(grid):
         kinds.setdefault(series.kind, []).append(series)
@@ -24,20 +24,18 @@ def figure(grid):
             for axis, value in ((left, series.speed_up), (right, series.efficiency)):
                 values = [value(point) for point in series.points]
                 axis.plot(ranks, values, **look)
-                loose = [(point.ranks, value(point)) for point in series.points if point.oversubscribed]
-                axis.plot(*zip(*loose) if loose else ([], []), **{**look, "linestyle": "none", "markersize": 6, "markerfacecolor": "white"})
+                oversubscribed = [(point.ranks, value(point)) for point in series.points if point.oversubscribed]
+                axis.plot(*zip(*oversubscribed) if oversubscribed else ([], []),
+                          **{**look, "linestyle": "none", "markersize": 6, "markerfacecolor": "white"})
             ends.append((ranks[-1], values[-1], series.name, look))
         left.set(title=f"{kind} scaling", ylabel="speed-up", yscale="log")
         right.set(ylabel="efficiency (%)", ylim=(0, 1.05 * right.get_ylim()[1]))
         right.set_xscale("log")
         left.set_xscale("log")
         for axis, ticks in ((left.xaxis, counts), (right.xaxis, counts), (left.yaxis, [count / counts[0] for count in counts])):
-            axis.set_major_locator(ticker.FixedLocator(ticks))
-            axis.set_minor_locator(ticker.NullLocator())
-            axis.set_major_formatter(ticker.ScalarFormatter())
+            fixed_ticks(axis, ticks)
         name_lines(right, ends)
-    loose = any(point.oversubscribed for lines in kinds.values() for series in lines for point in series.points)
+    oversubscribed = any(point.oversubscribed for lines in kinds.values() for series in lines for point in series.points)
     return drawn, "Speed-up by ranks", (
-        "Samples a second, evaluations left out, over those on the fewest ranks, and that speed-up as a share of what so many ranks could "
-        "bring; dotted: perfect scaling. " + "; ".join(f"{kind}: {KINDS[kind]}" for kind in kinds) + "."
-        + (" Hollow: more ranks than cores, whose times are no timings." if loose else ""))
+        f"{DEFINITION} Dotted: perfect scaling; " + "; ".join(f"{kind}: {KINDS[kind]}" for kind in kinds) + "."
+        + (" Hollow: more ranks than cores, so the times are unreliable." if oversubscribed else ""))

@@ -1,19 +1,17 @@
-"""What a sweep shows, as one paragraph computed from its numbers."""
+"""Summarises a sweep in one paragraph, computed from its numbers."""
 
 import numpy as np
 
 from analysis.result_table import METRICS
 from analysis.series import series_labels
 
-SURVIVES = 10.0  # points of accuracy; a threshold for words only, the numbers stand beside
+SMALL_LOSS = 10.0  # points of accuracy; affects only the wording, since the numbers are always given
 
 
 def summary(grid, brief=False):
-    """Which series keep their accuracy from the most even to the most uneven class mix, with every number it rests on.
-
-    `brief` gives one sentence, to stand below a table that has the numbers."""
+    """Describes the accuracy that each series loses from the weakest to the strongest skew. `brief` gives a single sentence."""
     if len(grid.skews) < 2:
-        return "All have one class mix: this says nothing about skew."
+        return "All cases have the same skew, so its effect cannot be measured."
     even, uneven = grid.skews[0], grid.skews[-1]
     drops, diverged, unknown = [], [], []
     for row, label in series_labels(grid).items():
@@ -30,31 +28,31 @@ def summary(grid, brief=False):
         drops.append((before - after, label, before, after, min(map(len, seeds))))
     sentences = []
     if any(case.outdated for case in grid.cases):
-        sentences.append("Some of these numbers are of a driver that was built from other sources (‡).")
+        sentences.append("Some of these numbers were produced by different sources (‡).")
     drops.sort()
     if drops and brief:
         sentences.append(f"From {even} to {uneven}, {_clauses(drops)}.")
     elif drops:
-        kept = [drop for drop in drops if drop[0] <= SURVIVES]
-        lost = [drop for drop in drops if drop[0] > SURVIVES]
+        kept = [drop for drop in drops if drop[0] <= SMALL_LOSS]
+        lost = [drop for drop in drops if drop[0] > SMALL_LOSS]
         change = f"From {even} to {uneven} ({METRICS[grid.metric]}, last evaluation)"
         if kept:
-            sentences.append(f"{change}, within {SURVIVES:g} points of their {even} accuracy: {_list(kept)}.")
+            sentences.append(f"{change}, within {SMALL_LOSS:g} points of their {even} accuracy: {_list(kept)}.")
         if lost:
-            sentences.append(f"{'Not so' if kept else f'{change}, all lose more than {SURVIVES:g} points'}: {_list(lost)}.")
+            sentences.append(f"{'Larger losses' if kept else f'{change}, all lose more than {SMALL_LOSS:g} points'}: {_list(lost)}.")
         fewest, most = min(drop[-1] for drop in drops), max(drop[-1] for drop in drops)
         if fewest == 1:
-            sentences.append(f"{'One seed' if most == 1 else 'Some of this is one seed'}: differences of a point or two are no evidence.")
+            sentences.append(f"{'One seed' if most == 1 else 'Some cells have one seed'}: differences of a point or two may be noise.")
     if diverged:
         sentences.append(f"Diverged at {even} or {uneven}: {', '.join(diverged)}.")
     if unknown:
-        sentences.append(f"No statement about {', '.join(unknown)}: no finished run with a number at both ends.")
+        sentences.append(f"No conclusion for {', '.join(unknown)}: a result is missing for one of the two skews.")
     return " ".join(sentences)
 
 
 def _clauses(drops):
-    """a and b lose at most 1.2 points, while c loses 30 points and d loses 45 points"""
-    kept = [label for points, label, *_ in drops if points <= SURVIVES]
+    """Returns a text such as "a and b lose at most 1.2 points, while c loses 30 points and d loses 45 points"."""
+    kept = [label for points, label, *_ in drops if points <= SMALL_LOSS]
     lost = [f"{label} loses {points:.0f} points" for points, label, *_ in drops[len(kept):]]
     if not kept:
         return _join(lost)

@@ -1,7 +1,4 @@
-"""Which cases a sweep has and what became of each: its file (analysis/sweep_file.py) says what was asked for, the folder what there is.
-
-Results stand in results/runs/<name>/, named after their case, with the log that jobs/sweep.py kept of it beside them.
-"""
+"""Matches the cases of a sweep file with the result files and logs in results/runs/NAME/."""
 
 import os
 from dataclasses import dataclass, field
@@ -20,16 +17,16 @@ class Sweep:
     folder: Path
     cases: list
     notes: list = field(default_factory=list)
-    targets: dict = field(default_factory=dict)  # accuracy in % by skew, where the sweep file says one
+    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     table: str = ""  # the published table that its cases fill
     brief: str = ""  # with this caption, the report prints one table only
     next: str = ""  # a command to suggest after the report
 
 
 def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
-    """The cases of a sweep file with every result of its folder and of the campaign's file `lines`; raises sweep_file.SweepError.
+    """Loads a sweep with the results in its folder and in the campaign's file `lines`. Raises sweep_file.SweepError.
 
-    The driver names the cases. Where it is not built, as where results were copied to, the folder alone says what there is.
+    The driver supplies the case strings. If it is not built, only the existing results are returned.
     """
     content = sweep_file.load(path)
     folder = Path(runs) / content["name"]
@@ -37,14 +34,14 @@ def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
     try:
         sweep = collect(folder.name, folder, sweep_file.read(path, train).cases, train, only_expected=bool(content.get("brief")))
         names = [case.name for case in sweep.cases if case.name in found]
-    except sweep_file.SweepError as error:  # lines need no driver, no data set for their splits, and not the rates of other cases
+    except sweep_file.SweepError as error:  # campaign lines need no driver, no dataset and no tuned rates
         stated = sweep_file.stated_cases(path)
         names = [name for name, case in found.items()
                  if any(all(result_table.same(case.options.get(key), str(value)) for key, value in options.items()) for options in stated)]
         if Path(train).exists() and not names:
             raise
         sweep, reason = load_folder(folder), error if Path(train).exists() else f"{train} is not built"
-        sweep.notes.append(f"{reason}: cases without a result are not shown, and nobody knows whether results are of this tree")
+        sweep.notes.append(f"{reason}: cases without a result are not shown, and outdated results cannot be detected")
     sweep.cases = campaign_lines.merge(sweep.cases, {name: found[name] for name in names})
     sweep.targets, sweep.table = content.get("target", {}), content.get("table", "")
     sweep.brief, sweep.next = content.get("brief", ""), content.get("next", "")
@@ -52,12 +49,12 @@ def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
 
 
 def load_folder(folder, train=None):
-    """A folder of results without a sweep file: what is there is what was asked for. Without `train` none of them is outdated."""
+    """Loads a folder of results without a sweep file. Outdated results are detected only if `train` is given."""
     return collect(Path(folder).name, Path(folder), [], train)
 
 
 def load_runs(paths, folder, train=None):
-    """Result files and folders of them as one Sweep with `folder` for its report. A case that is there twice says which file it is."""
+    """Loads result files and folders as one Sweep whose report goes to `folder`. Duplicate cases are labelled by file."""
     if absent := [str(path) for path in paths if not Path(path).exists()]:
         raise sweep_file.SweepError(f"there is no file or folder {', '.join(absent)}")
     parts = [load_folder(path, train) for path in paths]
@@ -74,10 +71,10 @@ def load_runs(paths, folder, train=None):
 
 
 def collect(name, folder, expected, train=None, only_expected=False):
-    """The `expected` grid.Cases as cells.Cases, in their order; other results get a note, and follow unless `only_expected`."""
+    """Returns a Sweep with the outcomes of the `expected` cases. Other results get a note, and are appended unless `only_expected`."""
     runs, skipped = read_folder(folder)
     sweep = Sweep(name, folder, [], [f"not read: {sentence}" for sentence in skipped])
-    found, now = _one_run_a_case(runs, sweep.notes), case_state.Folder(folder)
+    found, now = _best_run_per_case(runs, sweep.notes), case_state.Folder(folder)
     sweep.cases = [_case_of(found.pop(case.name), case.build_hash, now) if case.name in found else _without_run(case, now)
                    for case in expected]
     if only_expected and found:
@@ -91,13 +88,13 @@ def collect(name, folder, expected, train=None, only_expected=False):
 
 
 def find_case(folder, case, now=None):
-    """Returns the outcome of a case. Reads the files of that case alone; `now`: the folder as it was seen a moment ago."""
+    """Returns the outcome of a case, reading only its own files. `now` is an optional case_state.Folder to reuse."""
     now = now or case_state.Folder(folder)
-    found = _one_run_a_case(read_folder(folder, now.find(case))[0], [])
+    found = _best_run_per_case(read_folder(folder, now.find(case))[0], [])
     return _case_of(found[case.name], case.build_hash, now) if case.name in found else _without_run(case, now)
 
 
-def _one_run_a_case(runs, notes):
+def _best_run_per_case(runs, notes):
     best = {}
     for run in runs:
         if run.name in best:
@@ -108,14 +105,14 @@ def _one_run_a_case(runs, notes):
 
 
 def _case_of(run, build, now):
-    """`build`: what the driver is built from now, None where nobody knows. `now`: its folder, a case_state.Folder."""
+    """Converts a run to a result_table.Case. `build` is the current build hash, or None if unknown. `now` is a case_state.Folder."""
     outdated = build is not None and run.environment.get("build") != build
     state, reason = run.verdict, run.reason
     if run.state == "running":
         state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
     elif run.state == "interrupted":
         state, reason = now.state(UNFINISHED_NAME.sub("", run.path.name))
-        if state == "MISSING":  # it was started by hand, and kept no log
+        if state == "MISSING":  # started by hand, so there is no log
             state, reason = "INTERRUPTED", ""
     elif run.evaluations == 0:
         state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
@@ -136,7 +133,7 @@ def _without_run(case, now):
 
 
 def _builds_of(train, cases):
-    """What the driver is built from now for each case string; None without one, "" where it does not know the case."""
+    """Returns the current build hash for each case string: None without a driver, and "" if the driver rejects the case."""
     if not cases or train is None or not Path(train).exists():
         return [None] * len(cases)
     answers = sweep_file.show_configs(train, [["--case", case] for case in cases])

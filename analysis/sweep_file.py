@@ -1,36 +1,4 @@
-"""A sweep file (TOML): what it may hold, and the cases that it spans.
-
-    name   = "first"                 # results go to results/runs/first
-    reason = "what the sweep is to show"
-    ranks   = 2                      # where no [[grid]] says it; default: the cores, at most the workers
-    timeout = 600                    # seconds a case may take; default: none
-    brief = "a caption"              # print only a line for each case, and in `make report` one table below this text
-    next  = "make claims"            # a command that `make report` suggests at its end
-    [defaults]                       # options of the driver for every case
-    epochs = 3
-    [[grid]]                         # a list is an axis: all combinations
-    algorithm = "d_psgd"
-    skew = ["iid", "split:dpa-0.1"]  # split:NAME is a file of partitions/published_splits.py for each seed, made in results/splits
-    ranks = [1, 2, 4]                # with `nodes` and `mpi` what a case is started with: no part of its string, since the bits are the
-    mpi = ["shared", "tcp"]          # same, but results are named and grouped by what is stated here
-    [mpi.tcp]                        # of each name the environment variables that every rank gets
-    OMPI_MCA_btl = "self,tcp"
-    [mpi.mpich]                      # another library has its own
-    build = "build-mpich"            # build folder, from `make build MPICXX=mpicxx.mpich BUILD=build-mpich`, and for `make slurm` its own
-    launcher = "mpirun.mpich"        # launcher, instead of the cluster file's
-    [tune]                           # each case takes its learning rate from FILE.rates.toml, which `make tune` fills: the best
-    lr = [0.05, 0.1, 0.2]            # of this grid, which goes on at both ends, in runs with
-    holdout = 10000                  # these options above the others
-    seed = 100
-    [target]                         # accuracy in % to which bytes and seconds are counted, by skew; 80 where nothing is said
-    "label:100" = 60
-    source = "a paper"               # of a file in jobs/claims, with a [[finding]] for each sentence to be judged (analysis/claims.py)
-    table = "relaysum-table2"        # instead of [[grid]]: the cases that fill a published table, as analysis/tables says; [defaults] are
-                                     # above what it says. With [tune] each cell that has a published rate may have one of its own, too
-
-Options are those of `train --list`, by their names without dashes; `train --show-configs` names the cases. The runner and
-the analysis read sweep files here.
-"""
+"""Reads and validates a sweep file and expands it into cases, which `train --show-configs` names. jobs/sweeps.md has the format."""
 
 import collections
 import concurrent.futures
@@ -49,27 +17,27 @@ from analysis.toml_file import SweepError, read_toml
 TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defaults": dict, "grid": list, "tune": dict, "target": dict,
        "mpi": dict, "source": str, "finding": list, "table": str, "brief": str, "next": str}
 
-LAUNCH = ("ranks", "nodes", "mpi")  # what a [[grid]] may state besides options of the driver
+LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not driver options
 ROOT = Path(__file__).resolve().parent.parent
 # Cases run in this folder, and results go below it: the clone, or the current folder for an installed suite.
 WORK = ROOT if (ROOT / "Makefile").exists() else Path.cwd()
 
-# Options that the runner sets itself, or that do something else than train.
+# Options that the runner sets itself, or that keep the driver from training.
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
 
 
 def relative(text):
-    """A path, or a text with paths, below WORK as seen from there, where the cases run: short, and the same everywhere."""
+    """Makes the paths in a text relative to WORK, so that they are short and the same on every machine."""
     return str(text).replace(f"{WORK}/", "")
 
 
 def variant(config):
-    """What tells a run from others of its case: "ranks=4,mpi=tcp", or nothing."""
+    """Returns the launch settings of a run, such as "ranks=4,mpi=tcp", or an empty string."""
     return ",".join(f"{name}={config[name]}" for name in LAUNCH if name in config)
 
 
 def full_name(case_string, config):
-    """Of a run: no other run of a sweep has it."""
+    """Returns a run's unique name within its sweep."""
     return f"{case_string} {variant(config)}".rstrip()
 
 
@@ -98,14 +66,14 @@ def _split_file(options, build):
 @dataclass
 class Case:
     text: str  # the case string
-    options: dict  # of the driver, as the sweep file states them
-    config: dict = field(default_factory=dict)  # every option as text, as in a result file; what is stated of LAUNCH, too
-    build_hash: str = ""  # of what the program is built from, as far as this case goes
-    label: str = ""  # what tells it from the sweep's other cases
-    build: Path = ROOT / "build"  # the folder of the program that runs it
-    environment: dict = field(default_factory=dict)  # what its MPI setting adds, on every rank
-    launcher: str = ""  # what its MPI setting wants in a job
-    stem: str = ""  # the name of its files without a suffix; states.Folder.find() replaces it by that of existing files
+    options: dict  # driver options as written in the sweep file
+    config: dict = field(default_factory=dict)  # every option as text, as in a result file, plus any LAUNCH keys
+    build_hash: str = ""  # hash of the sources that affect this case
+    label: str = ""  # the parts of the name that differ within the sweep
+    build: Path = ROOT / "build"  # the build folder of its driver
+    environment: dict = field(default_factory=dict)  # variables that its MPI setting gives every rank
+    launcher: str = ""  # the launcher that its MPI setting requires under Slurm
+    stem: str = ""  # file name without suffix; case_state.Folder.find() replaces it with that of existing files
     shares_digits: bool = False  # another case of the sweep has the same digits by chance, so only the whole stem identifies it
 
     def __post_init__(self):
@@ -113,7 +81,7 @@ class Case:
 
     @property
     def ranks(self):
-        """None where the sweep does not say it; so are `nodes`."""
+        """The rank count, or None if the sweep does not set it. The same goes for `nodes`."""
         return int(self.config["ranks"]) if "ranks" in self.config else None
 
     @property
@@ -129,7 +97,7 @@ class Case:
         return self.build / "bin/train"
 
     def program(self, folder):
-        """What each rank is started with, whoever launches it: its variables first, since launchers differ in which they take along."""
+        """Returns the command line of a rank. It sets variables with `env`, because launchers differ in which ones they forward."""
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         options = arguments({**self.options, "variant": variant(self.config) or False})
         options = [os.fsdecode(word.encode(errors="surrogateescape")) for word in options]  # the same bytes in every locale
@@ -142,7 +110,7 @@ class Sweep:
     ranks: int = None
     timeout: float = None
     cases: list = field(default_factory=list)
-    merged: int = 0  # combinations that named a case a second time
+    merged: int = 0  # number of duplicate combinations
     brief: bool = False  # whether the runner leaves the table to the report
 
 
@@ -157,22 +125,22 @@ def arguments(options):
     return line
 
 
-def _ask(train, *line, told=""):
+def _query(train, *line, stdin=""):
     try:
-        done = subprocess.run([str(train), *line], input=told, capture_output=True, encoding="utf-8", errors="surrogateescape", timeout=60)
+        done = subprocess.run([str(train), *line], input=stdin, capture_output=True, encoding="utf-8", errors="surrogateescape", timeout=60)
     except OSError as error:
-        raise SweepError(f"{train} cannot be started ({error.strerror}); make build") from None
+        raise SweepError(f"{train} cannot be started ({error.strerror}); run make build") from None
     except subprocess.TimeoutExpired:
         raise SweepError(f"{train} {' '.join(line)} did not answer within 60 s") from None
     if done.returncode:
-        said = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
-        raise SweepError(next((text for text in said if text.startswith("train: ")), said[-1]))
+        errors = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
+        raise SweepError(next((text for text in errors if text.startswith("train: ")), errors[-1]))
     return done.stdout
 
 
 def option_names(train):
-    """The names in `train --list`, whose lines are "kind<TAB>name<TAB>sentence"."""
-    lines = [line.split("\t") for line in _ask(train, "--list").splitlines()]
+    """Returns the option names in `train --list`, whose lines are "kind<TAB>name<TAB>sentence"."""
+    lines = [line.split("\t") for line in _query(train, "--list").splitlines()]
     names = {line[1] for line in lines if len(line) == 3 and line[0] == "option"}
     if not names:
         raise SweepError(f"{train} --list names no options")
@@ -180,17 +148,16 @@ def option_names(train):
 
 
 def show_configs(train, lines):
-    """(case string, build, {option: text}) of each command line of the driver, or the SweepError with what is wrong with it: one process
-    answers for up to 2,500."""
+    """Returns (case string, build hash, {option: text}) or a SweepError for each command line. One process handles up to 2,500."""
     if len(lines) > 2500:
         with concurrent.futures.ThreadPoolExecutor() as pool:
             parts = pool.map(lambda start: show_configs(train, lines[start : start + 2500]), range(0, len(lines), 2500))
             return [answer for part in parts for answer in part]
-    told = "".join("\t".join(word.translate({9: 32, 10: 32}) for word in line) + "\n" for line in lines)
+    stdin = "".join("\t".join(word.translate({9: 32, 10: 32}) for word in line) + "\n" for line in lines)
     answers = [dict(text.split("\t", 1) for text in answer.splitlines())
-               for answer in _ask(train, "--show-configs", told=told).split("\n\n")[:-1]]
+               for answer in _query(train, "--show-configs", stdin=stdin).split("\n\n")[:-1]]
     if len(answers) != len(lines):
-        raise SweepError(f"{train} --show-configs has {len(answers)} answers for {len(lines)} cases")
+        raise SweepError(f"{train} --show-configs gave {len(answers)} answers for {len(lines)} cases")
     return [SweepError(f"train: {config['error']}") if "error" in config else (config.pop("case"), config.pop("build"), config)
             for config in answers]
 
@@ -212,7 +179,7 @@ def _check_options(table, where, known, lists):
 
 
 def load(path):
-    """The checked tables of a sweep file; options are not looked at yet."""
+    """Reads a sweep file and validates its structure, but not the driver options."""
     table = read_toml(path)
     for name, value in table.items():
         if name not in TOP:
@@ -227,14 +194,14 @@ def load(path):
         if not table.get(name):
             raise SweepError(f"{path} needs '{name}'")
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]*", table["name"]):
-        raise SweepError(f"{path}: the name '{table['name']}' cannot be a folder's name")
+        raise SweepError(f"{path}: the name '{table['name']}' is not a valid folder name")
     for name in ("ranks", "timeout"):
         if name in table and table[name] <= 0:
             raise SweepError(f"{path}: '{name}' must be positive, not {table[name]}")
     for name, setting in table.get("mpi", {}).items():
         is_table = isinstance(setting, dict) and all(isinstance(value, str) for value in setting.values())
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]*", name) or not is_table:
-            raise SweepError(f"{path} [mpi]: '{name}' must be a table of texts, [mpi.{name}], named by letters, digits and _.-")
+            raise SweepError(f"{path} [mpi]: '{name}' must be a table of strings, [mpi.{name}], with a name of letters, digits and _.-")
     for skew, percent in table.get("target", {}).items():
         if not isinstance(percent, (int, float)) or not 0 < percent <= 100:
             raise SweepError(f"{path} [target]: '{skew}' must be an accuracy in %, not {percent}")
@@ -260,7 +227,7 @@ def stated_cases(path):
 
 
 def _label(cases):
-    """Gives each case the parts of its name that not all cases share; the whole name to a single case."""
+    """Labels each case with the parts of its name that not all cases share. A single case gets its whole name."""
     parts = [re.split("[/ ,]", case.name) for case in cases]
     shared = set.intersection(*map(set, parts)) if parts else set()
     for case, own in zip(cases, parts):
@@ -277,16 +244,16 @@ def _name_files(cases):
 
 
 class SweepFile:
-    """A checked sweep file beside the driver that knows its options. `overrides` are "OPTION=VALUE", put above the file.
+    """A sweep file validated against the driver's options. Raises SweepError. `overrides` is a list of "OPTION=VALUE".
 
-    `choices`: what each case states in its [[grid]], above the defaults. Raises SweepError before anything runs.
+    `choices` holds the [[grid]] values of each case, which override the defaults.
     """
 
     def __init__(self, path, train, overrides=()):
         self.path, self.train, self.table = path, train, load(path)
         known = option_names(train)
-        self.above = dict(os.fsencode(text).decode(errors="surrogateescape").split("=", 1) for text in overrides)
-        _check_options(self.above, "--set", known, lists=False)
+        self.overrides = dict(os.fsencode(text).decode(errors="surrogateescape").split("=", 1) for text in overrides)
+        _check_options(self.overrides, "--set", known, lists=False)
         self.defaults = self.table.get("defaults", {})
         _check_options(self.defaults, f"{path} [defaults]", known | set(LAUNCH), lists=False)
         self.tune = dict(self.table.get("tune", {}))
@@ -302,39 +269,38 @@ class SweepFile:
     def _check_tune(self):
         numbers = [rate for rate in self.rates if isinstance(rate, (int, float)) and rate > 0] if isinstance(self.rates, list) else []
         if len(numbers) < 2 or numbers != sorted(set(self.rates)):
-            raise SweepError(f"{self.path} [tune]: 'lr' must be a grid of two or more rising rates, not {self.rates}")
+            raise SweepError(f"{self.path} [tune]: 'lr' must be a grid of two or more increasing rates, not {self.rates}")
         reported = {{**self.defaults, **choice}.get("seed") for choice in self.choices}
         if "seed" in self.tune and reported & {None, self.tune["seed"]}:
-            raise SweepError(f"{self.path} [tune]: seed {self.tune['seed']} must be another than those of the cases, which the file must "
-                             "state")
+            raise SweepError(f"{self.path} [tune]: the cases must state their seeds, and none may be the tuning seed {self.tune['seed']}")
 
     @property
     def tuned_path(self):
         return Path(self.path).with_suffix(".rates.toml")
 
     def tuned(self):
-        """{what a rate belongs to: the rate} as jobs/tune.py has left it so far."""
+        """Returns {key: learning rate} from the rates file that jobs/tune.py writes."""
         return read_toml(self.tuned_path) if self.tuned_path.exists() else {}
 
     def owner(self, choice):
-        """What a tuned rate belongs to, None for a case with a rate of its own: all that the case states in its [[grid]], but for what it
-        is started with, and for its seed, if rates are chosen with another one."""
-        if "tune" not in self.table or "lr" in choice or "lr" in self.above:
+        """Returns a case's key in the rates file, or None if its learning rate is fixed. The key lists the [[grid]] values except for
+        LAUNCH, and except for the seed if tuning has its own."""
+        if "tune" not in self.table or "lr" in choice or "lr" in self.overrides:
             return None
         return _owner(choice, self.tune)
 
     def owners(self):
-        """{what a tuned rate belongs to: a choice with it}, in the order of the cases."""
+        """Returns {key: a choice with that key}, in the order of the cases."""
         return {owner: choice for choice in self.choices if (owner := self.owner(choice)) is not None}
 
     def untuned(self):
-        """Those whose rate is still to be chosen."""
+        """Returns {key: choice} for the rates that have not been tuned yet."""
         tuned = self.tuned()
         return {owner: choice for owner, choice in self.owners().items() if owner not in tuned}
 
     def cases(self, choices):
-        """The Case of each of them, a sequence of tables of options, later ones above earlier ones."""
-        merged = [{name: value for table in (self.defaults, *tables, self.above) for name, value in table.items()} for tables in choices]
+        """Returns a Case for each choice. A choice is a sequence of option tables, in which later ones override earlier ones."""
+        merged = [{key: value for table in (self.defaults, *tables, self.overrides) for key, value in table.items()} for tables in choices]
         launches = [{name: options.pop(name) for name in LAUNCH if name in options} for options in merged]
         found, home = [], ROOT / Path(self.train).parent.parent
         for options in merged:
@@ -354,20 +320,20 @@ class SweepFile:
     def _check_launch(self, stated, workers):
         for name, most in (("ranks", workers), ("nodes", stated.get("ranks", workers))):
             if type(stated.get(name, 1)) is not int or not 1 <= stated.get(name, 1) <= most:
-                raise SweepError(f"{self.path}: '{name}' must be from 1 to {most} where there are {workers} workers, not {stated[name]}")
+                raise SweepError(f"{self.path}: '{name}' must be from 1 to {most} for {workers} workers, not {stated[name]}")
         if "mpi" in stated and stated["mpi"] not in self.table.get("mpi", {}):
-            raise unknown(f"MPI setting in {self.path}, which needs a table [mpi.NAME] for each,", stated["mpi"], self.table.get("mpi", {}))
+            raise unknown(f"[mpi.NAME] table in {self.path}:", stated["mpi"], self.table.get("mpi", {}))
 
 
 def read(path, train, overrides=(), guess=False):
-    """The Sweep in a file, with the learning rates that were tuned for it; `guess`: the grid's first where none has been."""
+    """Returns the Sweep in a file, with its tuned learning rates. With `guess`, untuned cases take the first rate of the grid."""
     file = SweepFile(path, train, overrides)
     tuned = file.tuned()
     if not guess and (missing := file.untuned()):
-        if "table" in file.table and any("lr" in choice for choice in file.choices):  # these runs are there, with or without tuned ones
+        if "table" in file.table and any("lr" in choice for choice in file.choices):  # cases at published rates need no tuning
             file.choices = [choice for choice in file.choices if file.owner(choice) not in missing]
         else:
-            raise SweepError(f"{path}: no learning rate has been chosen for {next(iter(missing))}; make tune SWEEP={path}")
+            raise SweepError(f"{path}: no learning rate has been chosen for {next(iter(missing))}; run make tune SWEEP={path}")
     rates = [{} if owner is None else {"lr": tuned.get(owner, file.rates[0])} for owner in map(file.owner, file.choices)]
     sweep = Sweep(file.table["name"], file.table.get("ranks"), file.table.get("timeout"), brief=bool(file.table.get("brief")))
     cases = file.cases(zip(file.choices, rates))

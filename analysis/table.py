@@ -1,4 +1,4 @@
-"""Prints a sweep's table, or a published table with own values beside it.
+"""Prints a sweep's table, or a published table with our values next to it.
 
     build/venv/bin/python -m analysis.table --sweep jobs/sweeps/first.toml [--target 80] [--last 2] [--markdown]
     build/venv/bin/python -m analysis.table --runs results/runs/first another.h5
@@ -21,8 +21,8 @@ HEADING_OPTIONS = ("dataset", "model", "init", "workers", "epochs", "batch", "lr
 def main(arguments=None):
     parser = argparse.ArgumentParser(prog="analysis.table", description=__doc__.splitlines()[0])
     what = add_arguments(parser)
-    what.add_argument("--table", metavar="NAME", help="a published table beside own values: " + ", ".join(published.table_names()))
-    parser.add_argument("--markdown", action="store_true", help="Markdown instead of terminal text")
+    what.add_argument("--table", metavar="NAME", help="compare with a published table: " + ", ".join(published.table_names()))
+    parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
     options = parser.parse_args(arguments)
     render = layout.as_markdown if options.markdown else layout.as_text
     try:
@@ -42,35 +42,33 @@ def main(arguments=None):
 
 
 def add_arguments(parser):
-    """What table and report have in common; returns the group of which one must be given."""
-    parser.add_argument("--target", type=float, metavar="PERCENT",
-                        help="accuracy to which bytes and seconds are counted [the sweep file's, else 80]")
-    parser.add_argument("--last", type=int, default=1, choices=(1, 2), help="evaluations that an accuracy is the mean of")
+    """Adds the options that table and report share. Returns the required group of input options."""
+    parser.add_argument("--target", type=float, metavar="PERCENT", help="target accuracy for bytes and time [from the sweep file, else 80]")
+    parser.add_argument("--last", type=int, default=1, choices=(1, 2), help="number of final evaluations to average [1]")
     parser.add_argument("--metric", default="mean", choices=result_table.METRICS,
-                        help="accuracy in figures and summary: of the mean worker (default), the worst worker, the averaged model, or "
-                             "top-5; tables have all, top-5 where it is chosen")
-    parser.add_argument("--clock", choices=result_table.CLOCKS,
-                        help="what time is counted by [virtual where a case sets its clock, else measured]")
+                        help="accuracy in the figures and summary: mean worker (default), worst worker, averaged model or top-5; "
+                             "tables always show the first three")
+    parser.add_argument("--clock", choices=result_table.CLOCKS, help="clock for times [virtual if a case configures it, else measured]")
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--sweep", metavar="FILE.toml", help="the cases of a sweep, missing ones included")
-    what.add_argument("--runs", metavar="PATH", nargs="+", help="any result files, and folders of them")
+    what.add_argument("--runs", metavar="PATH", nargs="+", help="result files or folders")
     return what
 
 
 def load(options, folder="."):
-    """The Sweep that add_arguments() asked for; `folder` is where the report of --runs goes. Raises sweep_file.SweepError."""
+    """Loads the Sweep that the options select. The report of --runs goes to `folder`. Raises sweep_file.SweepError."""
     return sweep_cases.load_sweep(options.sweep) if options.sweep else sweep_cases.load_runs(options.runs, folder, sweep_cases.TRAIN)
 
 
 def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
-    """The published table with own values from every folder of own runs, and from the campaign's file `lines`."""
+    """Returns a published table with our values from every folder in `runs` and from the campaign's file `lines`."""
     table = published.load_table(name)
     cases, skipped = [], []
     for folder in sorted(path for path in Path(runs).glob("*") if path.is_dir()):
         sweep = sweep_cases.load_folder(folder, train)
         cases += sweep.cases
         skipped += sweep.notes
-    if lines:  # those of another data set or model belong to other tables
+    if lines:  # lines with another dataset or model belong to other tables
         task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
         cases = campaign_lines.merge(cases, {name: case for name, case in campaign_lines.cases(lines, train).items()
                                              if task.items() <= case.options.items()})
@@ -80,7 +78,7 @@ def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
 
 
 def heading(sweep, options=HEADING_OPTIONS):
-    """(what the sweep is, how much of it is there), each one line of any length."""
+    """Returns two unwrapped lines: the sweep's settings and the count of its cases by state."""
     constant = result_table.Grid(sweep.cases).constant_options()
     parts = [constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}" for key in options if constant.get(key)]
     tally = result_table.tally(sweep.cases) or "no results yet"
@@ -92,10 +90,10 @@ def heading_text(sweep):
 
 
 def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
-    """The sweep's table, its cells from `grid`: for the terminal a Block for each number, with `wide` those of a skew side by side.
-    The published table that the sweep fills follows.
+    """Returns the tables of a sweep, one Block per metric, followed by any published table. `wide` merges the metrics into columns.
 
-    `target`: accuracy in % to which costs are counted, at every skew; None: what the sweep file says, 80 where it says nothing."""
+    `target` is the accuracy in % at which costs are taken. It defaults to the sweep file's value for each skew, or else 80.
+    """
     if not sweep.cases:
         return [layout.Block(f"{sweep.name}: no results yet", [""], [], 1, notes_of(sweep, grid, last))]
     targets = {skew: sweep.targets.get(skew, STANDARD_TARGET) if target is None else target for skew in grid.skews}
@@ -104,7 +102,7 @@ def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
     accuracy = {metric: lambda cell, metric=metric: cell.accuracy_text(metric, last) for metric in grid.metrics}
     cost = {"payload": lambda cell: cell.cost_text(targets[cell.skew], "payload"),
             "time": lambda cell: cell.cost_text(targets[cell.skew], grid.clock)}
-    verdict = any(case.state != "PASSED" for case in grid.cases)  # the heading says it where all are
+    verdict = any(case.state != "PASSED" for case in grid.cases)  # if all passed, the heading is enough
     if grid.without_classes():
         blocks = [_loss_block(grid, grid.rows, verdict)]
     elif wide:
@@ -143,7 +141,7 @@ def brief_block(sweep, grid, last=1):
 
 
 def running_block(all_cases):
-    """What a sweep that still runs has to show: the rows that have a number, without verdicts."""
+    """Returns the progress table of a running sweep: the rows with a result, without verdicts."""
     grid = result_table.Grid(all_cases)
     rows = [row for row in grid.rows if any(case.run for case in grid.row_cases(row))]
     if grid.without_classes():
@@ -156,8 +154,8 @@ def _loss_block(grid, rows, verdict=False):
 
 
 def _block(grid, rows, title, numbers, verdict=False):
-    """`numbers`: {name: text of a Cell}; several stand side by side under each skew."""
-    # What tells rows apart.
+    """Builds a Block. `numbers` maps names to functions that format a Cell; each gives one column per skew."""
+    # Show only the options that differ between rows.
     labels = [column for column in range(len(grid.row_options)) if len({row[column] for row in grid.rows}) > 1] or [0]
     header = [*(grid.row_options[column] for column in labels),
               *(f"{skew}: {name}" if len(numbers) > 1 else skew for skew in grid.skews for name in numbers)]
@@ -178,14 +176,14 @@ def paper_block(sweep):
 
 
 def _target_text(targets):
-    """80 %; or 80 % (iid), 60 % (label:100)"""
+    """Formats targets as "80 %" or "80 % (iid), 60 % (label:100)"."""
     if len(set(targets.values())) == 1:
         return f"{next(iter(targets.values())):g} %"
     return ", ".join(f"{target:g} % ({skew})" for skew, target in targets.items())
 
 
 def notes_of(sweep, grid, last):
-    """What a reader must know about the accuracies, missing cases and skipped files included."""
+    """Returns the notes below an accuracy table, including missing cases and skipped files."""
     notes = []
     finished = [case for case in sweep.cases if case.finished]
     if finished:
@@ -193,7 +191,7 @@ def notes_of(sweep, grid, last):
         sizes = sorted({int(size) for case in finished for size in case.run.rows["evaluated_samples"][-last:]})
         whole = all(case.run.rows["full"][-last:].all() for case in finished)
         of = "test set" if all(case.options.get("holdout", "0") == "0" for case in finished) else "held-out part of the training set"
-        notes.append(f"{which}, on {'the whole' if whole else 'a part of the'} {of} ({', '.join(map(str, sizes))} samples)")
+        notes.append(f"{which}, on {'the whole' if whole else 'a subset of the'} {of} ({', '.join(map(str, sizes))} samples)")
         seen = [int(case.run.rows["samples"][-1]) for case in finished if case.state != "DIVERGED"]
         if seen and max(seen) > 1.1 * min(seen):
             notes.append(f"cases trained on different numbers of samples, from {min(seen):,} to {max(seen):,}")
@@ -206,42 +204,34 @@ def notes_of(sweep, grid, last):
     if any(text.endswith(")") and "(" in text[1:] for text in texts):
         notes.append("(k/n): only k of n seeds have finished")
     if "nan" in texts and not grid.without_classes():
-        notes.append("nan: a worker's model gives no number")
+        notes.append("nan: a worker's accuracy is not a number")
     rates = sorted({float(case.options["lr"]) for case in sweep.cases if "lr" in case.options})
     if len(rates) > 1 and "lr" not in grid.row_options:
         notes.append(f"each cell has its own learning rate, from {rates[0]:g} to {rates[-1]:g}")
     if any((row, skew) not in grid.cells for row in grid.rows for skew in grid.skews):
         notes.append("·: no such case")
     if outdated := sum(case.outdated for case in sweep.cases):
-        notes.append(f"{OUTDATED} OUTDATED: {outdated} {'result' if outdated == 1 else 'results'} of a driver that was built from other "
-                     "sources; make sweep SWEEP=FILE AGAIN=all runs what is marked again")
+        notes.append(f"{OUTDATED} OUTDATED: {outdated} {'result' if outdated == 1 else 'results'} produced by different "
+                     "sources; rerun with make sweep SWEEP=FILE AGAIN=all")
     for warning in sorted({case.run.environment["warning"] for case in sweep.cases if case.run and "warning" in case.run.environment}):
         notes.append(f"WARNING: {warning}")
     for case in sweep.cases:
         if case.state not in ("PASSED", "RUNNING", "OUTDATED"):
-            notes.append(f"{case.state}: {case.name or short_name(case)}" + (f" ({case.reason})" if case.reason else ""))
+            notes.append(f"{case.state}: {case.name}" + (f" ({case.reason})" if case.reason else ""))
     return notes + campaign_lines.notes(sweep.cases) + sweep.notes
 
 
 def cost_notes(grid):
-    time = "wall time without evaluation" if grid.clock == "measured" else "of the slowest worker, by the case's own clock"
+    time = "wall time without evaluation" if grid.clock == "measured" else "the slowest worker's virtual time"
     notes = [f"payload: encoded bytes sent over the worker's edges, mean over workers; time: {time}; both at "
-             "the first evaluation at or above that; -: never reached; (k/n): on k of n seeds"]
+             "the first evaluation that reaches the target; -: never reached; (k/n): on k of n seeds"]
     if any(case.options.get("topology") == "star" for case in grid.cases):
-        notes.append("↑ a worker's bytes to the centre of its star, ↓ those from there to it, mean over the others")
+        notes.append("↑ a worker's bytes to the centre of its star, ↓ bytes back; means exclude the centre")
     if grid.clock == "measured" and any(case.run is not None and case.run.oversubscribed for case in grid.cases):
-        notes.append("*: more ranks than cores, this time is no timing")
+        notes.append("*: more ranks than cores, so this time is unreliable")
     return notes
 
 
-def short_name(case):
-    """For a case without a result file, whose case string only the driver knows."""
-    options = {"workers": "", "seed": "", **case.options}
-    parts = [options.get(key, "") for key in (*result_table.ROW_OPTIONS, "skew")]
-    parts += [f"n{options['workers']}" if options["workers"] else "", f"seed{options['seed']}" if options["seed"] else ""]
-    return " ".join(part for part in parts if part)
-
-
 if __name__ == "__main__":
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # `| head` ends it quietly
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit quietly under `| head`
     sys.exit(main())

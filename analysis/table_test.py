@@ -1,4 +1,4 @@
-"""The table of a sweep against hand-computed values, and that nothing which is missing or wrong disappears from it."""
+"""Tests sweep tables against hand-computed values, and checks that missing and failed cases stay visible."""
 
 import contextlib
 import io
@@ -23,7 +23,7 @@ class TableTest(ExampleRuns):
         grid = result_table.Grid(sweep.cases, more.pop("metric", "mean"), more.pop("clock", None))
         return "\n".join(layout.as_text(block) for block in table.sweep_blocks(sweep, grid, **more))
 
-    def test_mean_worst_and_averaged_are_of_the_last_row(self):
+    def test_accuracies_come_from_the_last_evaluation(self):
         self.write([[0.1, 0.1], [0.6, 0.8], [0.7, 0.9]], average=[0.1, 0.75, 0.85])
         cell = self.one_cell()
         self.assertEqual([cell.accuracy_text(metric) for metric in ("mean", "worst", "average")], ["80.0", "70.0", "85.0"])
@@ -42,8 +42,8 @@ class TableTest(ExampleRuns):
         self.assertEqual((cell.cost_text(60.1, "payload"), cell.cost_text(60.1, "measured")), ("20 MB", "16.0 s"))
         self.assertEqual((cell.cost_text(90, "payload"), cell.cost_text(90, "measured")), ("-", "-"))
 
-    def test_time_is_virtual_where_asked_for_or_where_a_case_sets_its_clock(self):
-        accuracy = [[0.1, 0.1], [0.5, 0.7], [0.8, 0.9]]  # by the virtual clock the slower worker takes 2 s an epoch
+    def test_time_is_virtual_on_request_or_if_a_case_configures_it(self):
+        accuracy = [[0.1, 0.1], [0.5, 0.7], [0.8, 0.9]]  # by the virtual clock the slower worker takes 2 s per epoch
         self.write(accuracy)
         self.assertRegex(self.text(self.sweep(), target=80), r"Training time until .*\n\n.*\nd_psgd +16\.0 s")
         self.assertRegex(self.text(self.sweep(), target=80, clock="virtual"), r"Virtual time until .*\n\n.*\nd_psgd +4\.0 s")
@@ -51,7 +51,7 @@ class TableTest(ExampleRuns):
         self.assertRegex(self.text(self.sweep(), target=80), r"Virtual time until .*\n\n.*\nd_psgd +4\.0 s\nscadles +4\.0 s")
         self.assertIn("Training time until", self.text(self.sweep(), clock="measured"))
 
-    def test_bytes_up_and_down_a_star_are_apart(self):
+    def test_a_star_shows_upload_and_download_separately(self):
         for seed, up in (("1", 1_000_000), ("2", 3_000_000)):
             self.write([[0.1] * 3, [0.9] * 3], {"topology": "star", "workers": "3", "seed": seed},
                        payload=[[0, 0, 0], [8_000_000, up, 3 * up]])
@@ -68,7 +68,7 @@ class TableTest(ExampleRuns):
         wide = layout.as_markdown(table.sweep_blocks(sweep, result_table.Grid(sweep.cases), wide=True)[1])
         self.assertIn("| d_psgd | 20 MB | 16.0 s | 10 MB | 8.0 s |", wide)
 
-    def test_tuned_learning_rates_divide_no_row(self):
+    def test_tuned_learning_rates_do_not_split_rows(self):
         for skew, rate in (("iid", "0.1"), ("label:100", "0.05")):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"skew": skew, "lr": rate})
         self.assertEqual(len(result_table.Grid(self.sweep().cases).rows), 1)
@@ -111,7 +111,7 @@ class TableTest(ExampleRuns):
         self.assertEqual(self.one_cell().accuracy_text("mean"), "diverged 1/2")
         self.assertEqual(result_table.verdict_text(self.sweep().cases), "DIVERGED 1/2")
 
-    def test_a_running_case_stands_in_brackets(self):
+    def test_a_running_case_is_shown_in_brackets(self):
         self.write([[0.1, 0.1], [0.5, 0.7]], state="running")
         self.assertEqual(self.one_cell().accuracy_text("mean"), "(60.0)")
         self.assertIn("RUNNING", self.text(self.sweep()))
@@ -123,8 +123,8 @@ class TableTest(ExampleRuns):
         self.assertEqual([case.state for case in sweep.cases], ["PASSED"])
         self.assertIn("interrupted-1", sweep.notes[0])
 
-    def test_speed_up_compares_with_the_fewest_ranks_of_as_many_workers_in_all_or_a_rank(self):
-        """Ten steps of 32 samples a worker; evaluations take 2 s."""
+    def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(self):
+        """Ten steps of 32 samples per worker; evaluations take 2 s."""
         for ranks, workers, seconds, nodes in ((1, 4, 10, 1), (2, 4, 5, 1), (2, 4, 8, 2), (4, 4, 4, 1), (2, 8, 12.5, 1)):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"workers": str(workers), "ranks": str(ranks), "nodes": str(nodes)}, ranks=ranks,
                        seconds_per_row=seconds + 2, oversubscribed="yes" if ranks > 2 else "no")
@@ -133,15 +133,15 @@ class TableTest(ExampleRuns):
             "strong, 4 workers 1 1.00 s 128 1.00 100 %",
             "strong, 4 workers 2 500 ms 256 2.00 100 %",
             "strong, 4 workers 4 400 ms* 320* 2.50* 62 %*",
-            "weak, 4 workers a rank 1 1.00 s 128 1.00 100 %",
-            "weak, 4 workers a rank 2 1.25 s 205 1.60 80 %"])
+            "weak, 4 workers per rank 1 1.00 s 128 1.00 100 %",
+            "weak, 4 workers per rank 2 1.25 s 205 1.60 80 %"])
 
     def test_oversubscribed_times_are_marked(self):
         self.write([[0.1, 0.1], [0.9, 0.9]], oversubscribed="yes")
         self.assertEqual(self.one_cell().cost_text(80, "measured"), "8.0 s*")
-        self.assertIn("no timing", self.text(self.sweep()))
+        self.assertIn("unreliable", self.text(self.sweep()))
 
-    def test_a_warning_stands_under_the_table_once(self):
+    def test_a_warning_is_shown_once(self):
         for seed in ("1", "2"):
             self.write([[0.1, 0.1], [0.2, 0.2]], {"seed": seed}, warning="a codec that diverges")
         self.assertEqual(self.text(self.sweep()).count("WARNING: a codec that diverges"), 1)
@@ -161,9 +161,9 @@ class TableTest(ExampleRuns):
         text = " ".join(self.text(sweep).split())
         for word in ("missing", "failed", "train: no such file", "not in the sweep file", "label:100"):
             self.assertIn(word, text)
-        self.assertEqual(len(result_table.Grid(sweep.cases).rows), 1)  # defaults that only the files state do not open a second row
+        self.assertEqual(len(result_table.Grid(sweep.cases).rows), 1)  # defaults known only from result files add no row
 
-    def test_where_the_driver_is_not_built_the_results_are_shown(self):
+    def test_results_are_shown_without_a_driver(self):
         self.write([[0.1, 0.1], [0.9, 0.9]])
         path = self.runs / "s.toml"
         path.write_text('name = "s"\nreason = "r"\n[[grid]]\nskew = ["iid", "label:20"]\n')
@@ -171,7 +171,7 @@ class TableTest(ExampleRuns):
         self.assertEqual([case.state for case in sweep.cases], ["PASSED"])
         self.assertIn("is not built", sweep.notes[0])
 
-    def test_results_of_an_older_sweep_file_open_rows_only_for_what_differs(self):
+    def test_older_results_add_rows_only_for_options_that_differ(self):
         self.write([[0.1, 0.1], [0.9, 0.9]], {"lr": "0.1"})
         sweep = self.sweep({"lr": "0.02"})
         self.assertEqual([case.state for case in sweep.cases], ["MISSING", "PASSED"])
@@ -187,7 +187,7 @@ class TableTest(ExampleRuns):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"skew": skew}, histogram=np.ones((2, 2), dtype=np.int64))
         self.assertEqual(result_table.Grid(self.sweep().cases).skews, ["iid", "dirichlet:10", "dirichlet:0.1", "label:20", "label:100"])
 
-    def test_options_that_differ_within_a_cell_open_rows(self):
+    def test_differing_options_split_rows(self):
         for lr in ("0.1", "0.01"):
             self.write([[0.1, 0.1], [0.9, 0.9]], {"lr": lr})
         self.assertEqual([row[-1] for row in result_table.Grid(self.sweep().cases).rows], ["0.01", "0.1"])
@@ -200,7 +200,7 @@ class TableTest(ExampleRuns):
                                                           "seed": seed})
         text = self.text(self.sweep()) + "\n" + table.heading_text(self.sweep())
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
-        self.assertEqual(text.count("dirichlet-published:0.01"), 5)  # a column that had to move to a second part is there
+        self.assertEqual(text.count("dirichlet-published:0.01"), 5)  # includes a column that moved to a second part
 
     def test_an_empty_sweep_and_one_case(self):
         self.assertIn("no results yet", self.text(self.sweep()))
@@ -216,7 +216,7 @@ class TableTest(ExampleRuns):
         self.assertIn("| algorithm | iid: mean | iid: worst | iid: average |", lines)
         self.assertIn("| d_psgd | 80.0 | 70.0 | 85.0 |", lines)
 
-    def test_top5_is_a_column_where_it_is_chosen(self):
+    def test_top5_is_a_column_on_request(self):
         self.write([[0.1, 0.1], [0.9, 0.7]])  # top-5: 95 and 85 %
         sweep = self.sweep()
         self.assertNotIn("top 5", self.text(sweep))
@@ -238,7 +238,7 @@ class TableTest(ExampleRuns):
 
 
 class NumbersTest(unittest.TestCase):
-    def test_a_text_table_is_cut_only_where_it_must(self):
+    def test_a_text_table_is_split_only_if_too_wide(self):
         for width, parts in ((12, 1), (11, 2)):  # "a" + space, then twice two spaces and three letters
             text = layout.as_text(layout.Block("", ["a", "bbb", "ccc"], [["1", "2", "3"]], 1), width)
             self.assertEqual(text.count("a"), parts)
@@ -252,7 +252,3 @@ class NumbersTest(unittest.TestCase):
         self.assertFalse(result_table.same("nan", "0"))
         self.assertFalse(result_table.same(None, "0"))
         self.assertFalse(result_table.same("ring", "chain"))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,10 +1,11 @@
-"""Training steps beside PyTorch: python -m jobs.bench_pytorch [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
+"""Compares training steps with PyTorch: python -m jobs.bench_pytorch [MODEL ...] [--build build] [--batch 32] [--repetitions 15]
 
-The same networks, batch and optimiser, each on one thread, taking turns in one run: build/bin/bench_train --turns and
-jobs/pytorch_steps.py. PyTorch comes into BUILD/pytorch, which is made at the first start.
+build/bin/bench_train --turns and jobs/pytorch_steps.py alternate on the same networks, batch size and optimiser, with one thread each.
+The first start installs PyTorch into BUILD/pytorch.
 """
 
 import argparse
+import contextlib
 import json
 import os
 import re
@@ -26,9 +27,9 @@ def output(*command, text=None):
     return subprocess.run(command, input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def stand_in_for_cuda(site):
-    """PyPI's PyTorch for x86-64 is linked with 2 GB of NVIDIA's libraries, which training on a CPU never calls. One library stands in for
-    all of them: its functions return 100, which is CUDA's "no device"."""
+def build_cuda_stub(site):
+    """Builds a stub for the 2 GB of NVIDIA libraries that PyPI's x86-64 PyTorch links but never calls on a CPU. Every function of the
+    stub returns 100, CUDA's code for "no device"."""
     names, libraries = {}, set()
     for library in (site / "torch/lib").glob("*.so"):
         for symbol in output("nm", "-D", "--undefined-only", library).split():
@@ -50,40 +51,38 @@ def stand_in_for_cuda(site):
 
 
 def pytorch(build):
-    """The Python of an environment with PyTorch. Raises CalledProcessError after pip or the compiler has said why."""
+    """Installs PyTorch if necessary and returns its Python. Raises CalledProcessError if pip or the compiler fails."""
     folder = build / "pytorch"
     stamp = folder / "requirements"
     if not stamp.exists() or stamp.read_text() != REQUIREMENTS.read_text():
-        print(f"# PyTorch comes from PyPI into {os.path.relpath(folder)}: 535 MB to download, 1.3 GB on disk, once", flush=True)
+        print(f"# Installing PyTorch from PyPI into {os.path.relpath(folder)}: 535 MB to download, 1.3 GB on disk, once", flush=True)
         shutil.rmtree(folder, ignore_errors=True)
         output(build / "venv/bin/python", "-m", "venv", folder)
         output(folder / "bin/python", "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-input", "--no-deps",
                "-r", REQUIREMENTS)
-        stand_in_for_cuda(next(folder.glob("lib/python*/site-packages")))
+        build_cuda_stub(next(folder.glob("lib/python*/site-packages")))
         stamp.write_text(REQUIREMENTS.read_text())
     return folder / "bin/python"
 
 
-class Turns:
-    """A program that takes training steps when it is told how many, and says how long one took."""
+class StepTimer:
+    """A subprocess that reads a number of training steps, runs them and prints the time per step."""
 
     def __init__(self, *command):
         self.process = subprocess.Popen([str(part) for part in command], env=launch.environment(), stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, start_new_session=True)
 
     def read(self):
-        while (line := self.process.stdout.readline()).startswith("#"):  # its heading
+        while (line := self.process.stdout.readline()).startswith("#"):  # skip the heading
             pass
         if not line:
             raise RuntimeError(f"{self.process.args[0]} ended with exit code {self.process.wait()}")
         return line.rstrip()
 
     def end(self):
-        self.process.stdin.close()  # the program ends with it
-        try:
+        self.process.stdin.close()  # the program exits at the end of its input
+        with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(5)
-        except subprocess.TimeoutExpired:
-            pass
         launch.end(self.process)
 
     def ask(self, line):
@@ -93,17 +92,17 @@ class Turns:
 
 def compare(model, bench, python, options):
     """Prints a row. The ratio is the median over the turns, against the layout in which PyTorch is faster."""
-    sides = [Turns(bench, "--turns", "--model", model, "--batch", options.batch)]
+    sides = [StepTimer(bench, "--turns", "--model", model, "--batch", options.batch)]
     try:
         if not (description := sides[0].read()).startswith("{"):
             raise RuntimeError(description)
         network = json.loads(description)
         for layout in LAYOUTS:
-            sides.append(Turns(python, "-W", "ignore", JOBS / "pytorch_steps.py", options.batch, layout))
+            sides.append(StepTimer(python, "-W", "ignore", JOBS / "pytorch_steps.py", options.batch, layout))
             if (parameters := sides[-1].ask(description)) != network["parameters"]:
                 raise RuntimeError(f"{model} has {network['parameters']} parameters here and {parameters:.0f} in PyTorch")
         for side in sides:
-            side.ask(1)  # makes plans
+            side.ask(1)  # warm-up, which creates the plans
         counts = [max(1, round(TURN_SECONDS / side.ask(1))) for side in sides]
         own, *others = zip(*([side.ask(count) for side, count in zip(sides, counts)] for _ in range(options.repetitions)))
     finally:
@@ -116,23 +115,23 @@ def compare(model, bench, python, options):
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="training steps here and in PyTorch, side by side")
+    parser = argparse.ArgumentParser(description="Compare the speed of training steps with PyTorch.")
     parser.add_argument("models", nargs="*", metavar="MODEL", help="networks of bench_train --list [all]")
-    parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--batch", type=int, default=32, help="samples a step [32]")
-    parser.add_argument("--repetitions", type=int, default=15, help="medians are of so many turns [15]")
+    parser.add_argument("--build", default="build", help="build folder [build]")
+    parser.add_argument("--batch", type=int, default=32, help="samples per step [32]")
+    parser.add_argument("--repetitions", type=int, default=15, help="measurements per median [15]")
     options = parser.parse_args(arguments)
-    launch.catch_signals()  # exits through compare(), which ends them
+    launch.catch_signals()  # exits through compare(), which stops the subprocesses
     build = Path(options.build).resolve()
     try:
         known = output(build / "bin/bench_train", "--list").split()
         if unknown := [model for model in options.models if model not in known]:
-            raise RuntimeError(f"there is no network {', '.join(unknown)}; there are {', '.join(known)}")
+            raise RuntimeError(f"unknown network {', '.join(unknown)}; known: {', '.join(known)}")
         python = pytorch(build)
         version = output(python, "-W", "ignore", "-c", "import torch; print(torch.__version__)").strip()
         processor = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.M)
         print(f"# {processor[1] if processor else 'unknown processor'}; PyTorch {version} in two layouts")
-        print(f"# one thread each, batch {options.batch}, by turns, medians of {options.repetitions}")
+        print(f"# one thread each, batch {options.batch}, alternating, medians of {options.repetitions}")
         print(f"{'# samples/s':<22}{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}")
         for model in options.models or known:
             compare(model, build / "bin/bench_train", python, options)

@@ -1,8 +1,7 @@
-"""Measures what training costs: python -m jobs.bench_train [--build build] [--data DIR] [--only networks,training,...]
+"""Measures the time and memory of training: python -m jobs.bench_train [--build build] [--data DIR] [--only networks,training,...]
 
-Starts build/bin/bench_train in all its modes, each case of memory in processes of its own (a process never forgets its
-peak), and build/bin/train for its start-up. Every line has the requirement and whether it is reached; a missed one is
-no error, a wrong result or peak is: exit code 1.
+Runs every mode of build/bin/bench_train and times the start-up of build/bin/train. Each memory case gets fresh processes, because
+peak memory cannot be reset. A missed requirement is only reported. A wrong result or peak gives exit code 1.
 """
 
 import argparse
@@ -37,19 +36,19 @@ def memory(bench, launcher, data, **_):
         for algorithm, topology in MEMORY_CASES:
             case = ["--memory", workers, "--limit", limit, "--algorithm", algorithm, "--topology", topology]
             codes.append(run(launcher.start([bench, *case, *data], RANKS)))
-    print("# state: arrays of the workers; buffers: the exchange's; images: once per rank")
+    print("# state: worker arrays; buffers: exchange buffers; images: once per rank")
     return max(codes)
 
 
 def start_up(train, launcher, data, **_):
-    """From outside and with the whole of mpirun, so an upper bound: a run of one step less the evaluation behind it."""
-    import h5py  # slow to load, and not needed by the others
+    """Times a one-step run, minus its final evaluation. This includes all of mpirun, so it is an upper bound."""
+    import h5py  # slow to load, and only needed here
 
     seconds = []
     for _ in range(START_UPS):
         with tempfile.TemporaryDirectory() as folder:
             result = Path(folder) / "one_step.h5"
-            # At step 0 all workers are equal and evaluated once; one worker behind it keeps the run short.
+            # Step 0 needs one evaluation, since all workers are equal. Evaluating one worker afterwards keeps the run short.
             case = ["--workers", 16, "--epochs", 0.01, "--eval-workers", 1, *data, "--out", result]
             begin = time.monotonic()
             code = run(launcher.start([train, *case], RANKS), quiet=True)
@@ -63,7 +62,7 @@ def start_up(train, launcher, data, **_):
     verdict = "reached" if middle < START_UP_SECONDS else "MISSED"
     print(f"# Start-up of train: Fashion-MNIST, 16 workers on {RANKS} ranks, from before mpirun")
     print("# through loading, first evaluation and first step to the end of a one-step run,")
-    print("# less the evaluation behind the step")
+    print("# excluding the final evaluation")
     figures = f"PASSED    {middle:.2f} s, the median of {START_UPS} from {min(seconds):.2f} to {max(seconds):.2f} s"
     print(f"{figures:<63}< {START_UP_SECONDS:g} s: {verdict}")
     return 0
@@ -73,21 +72,20 @@ PARTS = {"networks": networks, "training": training, "memory": memory, "start-up
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="measure what training costs in time and memory")
-    parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--data", default="", metavar="DIR", help="where Fashion-MNIST is, if not at its default")
-    parser.add_argument("--only", default=",".join(PARTS), metavar="LIST", help=f"some of {','.join(PARTS)} [all]")
+    parser = argparse.ArgumentParser(description="Measure the time and memory of training.")
+    parser.add_argument("--build", default="build", help="build folder [build]")
+    parser.add_argument("--data", default="", metavar="DIR", help="folder of Fashion-MNIST, if not the default")
+    parser.add_argument("--only", default=",".join(PARTS), metavar="LIST", help=f"a subset of {','.join(PARTS)} [all]")
     options = parser.parse_args(arguments)
     chosen = options.only.split(",")
     for name in chosen:
         if name not in PARTS:
-            parser.error(f"--only {name}: there is {', '.join(PARTS)}")
+            parser.error(f"--only {name}: choose from {', '.join(PARTS)}")
     bench, train = (Path(options.build).resolve() / "bin" / name for name in ("bench_train", "train"))
     try:
         launcher = launch.find_launcher(bench)
     except launch.LaunchError as error:
-        print(f"bench_train.py: {error}", file=sys.stderr)
-        return 1
+        sys.exit(f"bench_train.py: {error}")
     launch.catch_signals()  # exits through run(), which ends the ranks
     data = ["--data", options.data] if options.data else []
     codes = [PARTS[name](bench=bench, train=train, launcher=launcher, data=data) for name in chosen]

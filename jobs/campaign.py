@@ -125,7 +125,7 @@ class Campaign:
                 file = sweep_file.SweepFile(ROOT / table["sweep"], self.programs.train, ["device=host", *overrides])
                 yield campaign_queue.Part(table, file)
             except (sweep_file.SweepError, re.error) as error:
-                if not file or self.has_data(table["item"], file.defaults | file.above):  # naming a published split needs the labels
+                if not file or self.has_data(table["item"], file.defaults | file.overrides):  # naming a published split needs labels
                     self.control.fail(f"item {table['item']}, {table['sweep']}: {error}")
 
     def has_data(self, item, options):

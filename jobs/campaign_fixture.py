@@ -1,12 +1,10 @@
 """A temporary git repository for tests of the campaign. Its Makefile hands out a script that starts the driver under test."""
 
-import contextlib
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
@@ -16,16 +14,6 @@ from jobs import launch
 TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", sweep_file.ROOT / "build")).resolve() / "bin/train"
 MAKEFILE = 'build/bin/train: bench/train.sh\n\tmkdir -p $(@D)\n\techo "MARCH=$(MARCH) NVCC=$(NVCC)" >build/flags\n\tinstall $< $@\n'
 SWEEP = 'name = "{}"\nreason = "test"\n[defaults]\ndataset = "quadratics"\nworkers = 4\nmomentum = 0\nepochs = 20\n[[grid]]\n{}\n'
-
-
-def wait_for(condition):
-    """Returns the first true value of condition(). The limit only keeps a broken test from hanging."""
-    for _ in range(1200):
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if value := condition():
-                return value
-        time.sleep(0.05)
-    raise AssertionError("the condition never became true")
 
 
 class InARepository(unittest.TestCase):

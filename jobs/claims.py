@@ -1,10 +1,7 @@
-"""Says which findings of the papers hold: runs what the claim files in jobs/claims still lack, and prints a verdict for each finding.
+"""Runs the missing cases of the files in jobs/claims and prints a verdict for each finding: python jobs/claims.py [NAME ...]
 
-    build/venv/bin/python jobs/claims.py [NAME ...] [--build build] [--again] [--set OPTION=VALUE]
-
-Every run leaves a line with its numbers in results/summaries/claims.csv, from which the same command continues on any machine: a case
-string that stands there does not run again, whichever claim asks for it. Learning rates that a file lacks are chosen first (jobs/tune.py).
-Runs and searches go side by side, one rank each, as many as there are cores: no finding is about measured time.
+Each run adds a line to results/summaries/claims.csv, and a case listed there never runs again. Missing learning rates are tuned first.
+Runs and searches use one rank each and run in parallel on all cores, since no finding depends on measured time.
 """
 
 import argparse
@@ -12,8 +9,6 @@ import multiprocessing
 import os
 import resource
 import runpy
-import signal
-import sys
 import threading
 import time
 from concurrent.futures import ProcessPoolExecutor, as_completed
@@ -26,22 +21,22 @@ if not __package__:  # started by path
 from analysis import claims, claims_figure, sweep_cases, sweep_file
 from jobs import launch, sweep, tune
 
-USUAL = 11  # seconds of a core that a run takes, where the table of runs is empty
-SEARCH = 4  # a learning rate costs as much as so many runs of its case
+DEFAULT_SECONDS = 11  # assumed core-seconds per run while claims.csv is empty
+RUNS_PER_SEARCH = 4  # typical number of runs in a learning-rate search
 
 
 class Quiet(sweep.Display):
-    """Shows nothing: several runs at once would write over each other."""
+    """Discards output, which parallel runs would garble."""
 
     def _write(self, text):
         pass
 
 
-stopped = 0  # the signal that came, if one did
+stopped = 0  # number of the signal received, if any
 
 
-def end(number, _):
-    """Ends what the pool runs."""
+def stop_pool(number, _):
+    """Signal handler that terminates the processes of the pool."""
     global stopped
     stopped = number
     for process in multiprocessing.active_children():
@@ -54,21 +49,21 @@ def end_with_parent():
     os._exit(1)
 
 
-def begin_process(folder, again):
-    """Each process of the pool has a runner of its own, and ends the run it is at when a signal comes."""
+def init_process(folder, again):
+    """Initialises a pool process with its own runner, which stops its current run on a signal."""
     global runner
     runner = sweep.Runner(sweep_file.Sweep("claims", ranks=1), folder, Quiet(), "" if again else None)
     runner.catch_signals()
     threading.Thread(target=end_with_parent, daemon=True).start()
-    runner.stop = runner.stop or stopped  # it may have come since this process was forked
+    runner.stop = runner.stop or stopped  # a signal may have arrived since the fork
 
 
 def run_case(case, names):
-    """(claims.Row, None where there is no result; a sentence if that is a failure)"""
+    """Returns (claims.Row or None, error message or an empty string)."""
     found, seconds = sweep_cases.find_case(runner.folder, case), None
     if runner.is_due(found) and not runner.stop:
         before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
-        found = runner.run_case(case, found, "", 1)
+        found = runner.run_case(case, found)
         seconds = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - before
     if not found.finished:
         return None, "" if runner.stop else f"{found.state}: {case.text}\n  {sweep.relative(found.reason)}"
@@ -78,11 +73,11 @@ def run_case(case, names):
 
 
 def choose_rate(file, owner, choice):
-    """Writes a learning rate beside its file. (None, a sentence if there is none)"""
+    """Tunes one learning rate. Returns (None, error message or an empty string)."""
     try:
         if not runner.stop:
             tuner = tune.Tuner(file, runner)
-            # Not where searches that have ended by now say: two claims must find the same rate.
+            # Start at a fixed index, whichever searches have finished: two claims must find the same rate.
             tuner.start = lambda _: len(file.rates) // 2
             tuner.choose(owner, choice)
     except tune.Interrupted:
@@ -92,18 +87,18 @@ def choose_rate(file, owner, choice):
     return None, ""
 
 
-class Work:
-    """Runs and searches in as many processes as there are cores. `left`: seconds of a core that they are expected to take."""
+class Pool:
+    """A pool with one process per core. `left` is the estimated remaining work in core-seconds."""
 
     def __init__(self, folder, again, display, left):
         folder.mkdir(parents=True, exist_ok=True)
         self.display, self.left, self.done, self.begin = display, left, 0, time.monotonic()
         self.failures = []
-        self.processes = ProcessPoolExecutor(launch.cores(), multiprocessing.get_context("fork"), begin_process, (folder, again))
-        launch.catch_signals(end)
+        self.processes = ProcessPoolExecutor(launch.cores(), multiprocessing.get_context("fork"), init_process, (folder, again))
+        launch.catch_signals(stop_pool)
 
     def results(self, function, tasks):
-        """What the function gives for each task, as it comes. `tasks`: (seconds expected, label, arguments...)"""
+        """Yields the function's results in order of completion. A task is (estimated seconds, label, arguments...)."""
         futures = {self.processes.submit(function, *task[2:]): task[:2] for task in tasks}
         for count, future in enumerate(as_completed(futures), 1):
             (seconds, label), (result, failure) = futures[future], future.result()
@@ -121,10 +116,10 @@ class Work:
         self.display.change("")
 
 
-def expected(case, rows):
-    """Seconds of a core that a case takes: those of the case most like it."""
+def estimate(case, rows):
+    """Estimates the core-seconds of a case from the most similar recorded one."""
     parts = set(case.split("/"))
-    return max(rows.values(), key=lambda row: len(parts & set(row.case.split("/")))).seconds if rows else USUAL
+    return max(rows.values(), key=lambda row: len(parts & set(row.case.split("/")))).seconds if rows else DEFAULT_SECONDS
 
 
 def read_claim(path, train, overrides, guess=False):
@@ -132,7 +127,7 @@ def read_claim(path, train, overrides, guess=False):
 
 
 def missing_runs(found, rows, again):
-    """{case string: (its sweep_file.Case, names of the numbers that are wanted of it)} of what the table of runs lacks."""
+    """Returns {case string: (sweep_file.Case, required metrics)} for the runs that claims.csv lacks."""
     missing = {}
     for claim in found:
         for text, names in claim.numbers_needed().items():
@@ -142,53 +137,44 @@ def missing_runs(found, rows, again):
     return missing
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(description="which findings of the papers hold")
-    parser.add_argument("names", nargs="*", help="claims, the names of files in jobs/claims [all]")
-    parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--again", action="store_true", help="run again what a driver of other sources ran")
-    parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the files' options")
-    parser.add_argument("--files", default=str(ROOT / "jobs/claims"), help="where claim files are [jobs/claims]")
-    parser.add_argument("--results", default=str(ROOT / "results"), help="where runs, table and figure go [results]")
-    options = parser.parse_args(arguments)
-    try:
-        return act(options)
-    except (sweep_file.SweepError, launch.LaunchError) as error:
-        print(f"claims: {error}", file=sys.stderr)
-        return 1
+def main():
+    parser = argparse.ArgumentParser(prog="claims", description="Test the findings of the papers.")
+    parser.add_argument("names", nargs="*", help="names of claim files [all]")
+    parser.add_argument("--again", action="store_true", help="rerun outdated cases")
+    parser.add_argument("--files", default=ROOT / "jobs/claims", help="folder of claim files [jobs/claims]")
+    sweep.run_command(parser, run_claims, "results")
 
 
-def act(options):
-    train, results, display = (Path(options.build) / "bin/train").resolve(), Path(options.results).resolve(), sweep.Display()
+def run_claims(options, train):
+    results, display = options.results.resolve(), sweep.Display()
     table, known = results / "summaries/claims.csv", claims.files(options.files)
     if unknown := set(options.names) - set(known):
-        raise sweep_file.SweepError(f"there is no claim '{min(unknown)}'; there are {', '.join(known)}")
+        raise sweep_file.SweepError(f"unknown claim '{min(unknown)}'; known: {', '.join(known)}")
     paths = [known[name] for name in options.names or known]
     found = [read_claim(path, train, options.set, guess=True) for path in paths]
     files = [sweep_file.SweepFile(path, train, options.set) for path in paths]
     rows, searches = claims.read_rows(table), [file.untuned() for file in files]
     runs = missing_runs(found, rows, options.again)
     if runs:
-        seconds = {text: expected(text, rows) for text in runs}
-        search = SEARCH * sum(seconds.values()) / len(seconds)
+        seconds = {text: estimate(text, rows) for text in runs}
+        search = RUNS_PER_SEARCH * sum(seconds.values()) / len(seconds)
         left = sum(seconds.values()) + search * sum(map(len, searches))
-        display.keep(f"{len(runs)} runs and {sum(map(len, searches))} searches of learning rates to go: "
+        display.keep(f"{len(runs)} runs and {sum(map(len, searches))} learning-rate searches to go: "
                      f"about {sweep.duration(left / launch.cores())} on {launch.cores()} cores")
-        work = Work(results / "runs/claims", options.again, display, left)
-        for file, missing in zip(files, searches):  # one after the other: they share runs
+        work = Pool(results / "runs/claims", options.again, display, left)
+        for file, missing in zip(files, searches):  # one file at a time, since they share runs
             list(work.results(choose_rate,
                               [(search, f"{Path(file.path).stem}: {owner}", file, owner, choice) for owner, choice in missing.items()]))
         if not stopped:
             found = [read_claim(path, train, options.set) for path, file in zip(paths, files) if not file.untuned()]
             runs = missing_runs(found, rows, options.again)
-            tasks = [(seconds.get(text) or expected(text, rows), text, case, names) for text, (case, names) in runs.items()]
-            work.left = sum(task[0] for task in tasks)  # rates are known now, and with them which runs there are already
+            tasks = [(seconds.get(text) or estimate(text, rows), text, case, names) for text, (case, names) in runs.items()]
+            work.left = sum(task[0] for task in tasks)  # the tuned rates determine which runs are really missing
             for row in work.results(run_case, tasks):
                 claims.append_row(table, row)
         work.processes.shutdown()
         if stopped:
-            display.keep(f"interrupted by {signal.Signals(stopped).name}; the same command continues")
-            return sweep.exit_code(stopped)
+            return display.interrupted(stopped)
         rows = claims.read_rows(table)
     for claim in found:
         display.keep("", *claim.block(rows))
@@ -196,9 +182,9 @@ def act(options):
         claims_figure.draw(found, rows, results / "summaries/claims.svg")
     if others := {text for claim in found
                   for text in claim.numbers_needed() if text in rows and rows[text].build != claim.cases[text].build_hash}:
-        display.keep("", f"{len(others)} runs are of a driver of other sources; AGAIN=all runs them again")
+        display.keep("", f"{len(others)} runs were produced by different sources; rerun with AGAIN=all")
     return 1 if runs and work.failures else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    main()

@@ -6,13 +6,13 @@ import unittest
 from unittest import mock
 
 from analysis import case_state, file_names, sweep_file
-from jobs.sweep_test import FakeDriver, stem
 from jobs.end_to_end.train_cli_test import TrainTest, small  # needs "bin/train"
+from jobs.sweep_test import FakeDriver, stem
 
 CASE = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1"
 LONG_STEM = "train_fashion_mnist_lenet_group_ring_n16_iid_d_psgd_seed1"
 
-# Preloaded, this refuses names of more than 143 characters, as eCryptfs does.
+# A preload library that rejects names of more than 143 characters, as eCryptfs does.
 SHORT_NAMES = """
 #include <cerrno>
 #include <cstring>

@@ -12,8 +12,8 @@ from pathlib import Path
 from unittest import mock
 
 from analysis import sweep_file
+from analysis.fixture import wait_for
 from jobs import idle, launch
-from jobs.campaign_fixture import wait_for
 
 
 class Background(unittest.TestCase):

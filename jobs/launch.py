@@ -1,4 +1,4 @@
-"""Starting MPI programs: the launcher that fits a program, its environment, and the end of everything it started."""
+"""Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes."""
 
 import contextlib
 import functools
@@ -17,7 +17,7 @@ from pathlib import Path
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
 
-# By the name of the file that a program is linked with. libmpi.so.12 is the common name of MPICH and its relatives.
+# Patterns for the output of ldd. MPICH and its derivatives share the name libmpi.so.12.
 _LIBRARIES = ((OPENMPI, r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)"), (MPICH, r"libmpich|libmpi\.so\.12"))
 _BANNERS = ((OPENMPI, r"Open MPI|OpenRTE|Open RTE"), (MPICH, r"HYDRA|MPICH|Intel\(R\) MPI"))
 _LAUNCHERS = {
@@ -28,11 +28,11 @@ _LAUNCHERS = {
 
 
 class LaunchError(Exception):
-    """One sentence for the user."""
+    """A program cannot be launched. The message is one sentence for the user."""
 
 
 def cores():
-    """Physical cores that this process may use, by its affinity, its CPU quota and its Slurm allocation.
+    """Counts the physical cores available to this process, given its affinity, its CPU quota and its Slurm allocation.
 
     bench/harness/environment.cc counts the same way for results; launch_test.py compares the two.
     """
@@ -51,14 +51,14 @@ def _physical_cores(cpus):
 
 
 def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
-    """CPUs that the strictest control group (v1 or v2) of this process grants; infinite without a limit."""
+    """Returns the CPU quota of this process's strictest control group (v1 or v2), or infinity."""
     quotas = [math.inf]
     for line in os.fsdecode(Path(groups).read_bytes()).splitlines() if os.path.exists(groups) else []:
         controllers, place = line.split(":", 2)[1:]
         if controllers and "cpu" not in controllers.split(","):
             continue
         group = Path(mounted) / controllers / place.lstrip("/")
-        for folder in (group, *group.parents):  # in a container `place` may be a path of the host, of which only the end is mounted
+        for folder in (group, *group.parents):  # in a container, `place` may be a host path that is only partly mounted
             for names in (["cpu.max"], ["cpu.cfs_quota_us", "cpu.cfs_period_us"]):
                 with contextlib.suppress(OSError, ValueError):  # no such file, or "max"
                     quota, period = map(int, " ".join((folder / name).read_text() for name in names).split())
@@ -67,7 +67,7 @@ def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
 
 
 def _owns_cpuset():
-    """Whether this process may use its whole cpuset. Open MPI binds from the cpuset's first core on, whatever taskset or a quota says."""
+    """Checks that this process may use its whole cpuset. Open MPI binds from the cpuset's first core, ignoring taskset and quotas."""
     own = os.sched_getaffinity(0)
     try:
         os.sched_setaffinity(0, range(os.sysconf("SC_NPROCESSORS_CONF")))  # the kernel cuts this down to the cpuset
@@ -92,12 +92,12 @@ def _which(patterns, text):
 
 
 def mpi_library(program):
-    """The MPI that `program` is linked with: OPENMPI, MPICH, or None where ldd does not tell (a script, a static link)."""
+    """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
     return _which(_LIBRARIES, _output("ldd", str(program)))
 
 
 def _site_forbids_oversubscription():
-    """Whether Open MPI's settings do. --oversubscribe would then be an error, even for ranks that fit."""
+    """Checks Open MPI's settings. If they forbid oversubscription, --oversubscribe is an error even when the ranks fit."""
     settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
     for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
         with contextlib.suppress(OSError):
@@ -106,22 +106,22 @@ def _site_forbids_oversubscription():
 
 
 class Launcher:
-    """A command that starts ranks, of a known kind."""
+    """An MPI launcher command and its kind, OPENMPI or MPICH."""
 
     def __init__(self, command, kind):
         self.command, self.kind = command, kind
 
     def start(self, program, ranks, bind=True, threads=1):
-        """The command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
+        """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
 
         bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
         """
         line = [*self.command, "-np", str(ranks)]
         if self.kind == OPENMPI:
-            stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()  # the user's choices stay
+            stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()  # keep the user's choices
             fits = ranks * threads <= cores()
             if "oversubscribe" not in " ".join(self.command[1:]).lower() and not _site_forbids_oversubscription():
-                line += ["--oversubscribe"]  # slots must not decide: a Slurm task with many cores is one slot
+                line += ["--oversubscribe"]  # ignore slots: a Slurm task with many cores counts as one
             if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
                 binds = bind and fits and _owns_cpuset()
                 line += ["--map-by", f"slot:PE={threads}"] if binds and threads > 1 else []
@@ -141,10 +141,9 @@ def _candidates(program):
 
 
 def find_launcher(program):
-    """The launcher that fits the MPI library of `program`; MPIRUN in the environment overrides the choice.
+    """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
 
-    Raises LaunchError where there is none or MPIRUN is another MPI's: a program under a foreign launcher would run as
-    so many singletons.
+    Raises LaunchError if there is none, or if MPIRUN belongs to another MPI library, which would start independent singletons.
     """
     library = mpi_library(program)
     wanted = os.environ.get("MPIRUN")
@@ -159,7 +158,7 @@ def find_launcher(program):
         return Launcher(command, kind or library)
     if wanted:
         raise LaunchError(f"MPIRUN={wanted} is not a command")
-    raise LaunchError(f"no mpirun of {library or 'any MPI'} in PATH for {program}")
+    raise LaunchError(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
 
 
 # The guard reads folder names until its owner is gone. It then ends all processes with the owner's token and removes the folders.
@@ -187,7 +186,7 @@ def _guard():
 def temporary_base(*preferred):
     """The first folder of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises LaunchError if all are full.
 
-    Open MPI maps up to 16 MiB a rank there and hangs when they do not fit. Its sockets need a short path without blanks or commas.
+    Open MPI maps up to 16 MiB per rank there and hangs when they do not fit. Its sockets need a short path without blanks or commas.
     """
     bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
     free = {base: min(shutil.disk_usage(base).free, 1 << 30) for base in bases
@@ -207,7 +206,7 @@ def process_folder(*preferred):
 
 
 def _is_one_host():
-    """Whether no scheduler and no list of hosts can send ranks elsewhere."""
+    """Returns False if a scheduler or a host list could place ranks on other hosts."""
     if "SLURM_JOB_ID" in os.environ:
         host = os.uname().nodename
         return os.environ.get("SLURM_NODELIST", "") in (host, host.partition(".")[0], os.environ.get("SLURMD_NODENAME"))
@@ -215,21 +214,18 @@ def _is_one_host():
     return not any(map(named.match, os.environ)) and len(shlex.split(os.environ.get("MPIRUN", ""))) <= 1
 
 
-# Where Open MPI 4 and 5 keep a run's files and its shared memory. A launcher that is killed leaves them.
+# Folders for the session files and shared memory of Open MPI 4 and 5. A killed launcher leaves these files behind.
 PLACES = ("OMPI_MCA_orte_tmpdir_base", "OMPI_MCA_btl_vader_backing_directory", "PRTE_MCA_prte_tmpdir_base",
           "OMPI_MCA_btl_sm_backing_directory")
 
 
 def environment():
-    """The environment of an MPI program. The user's and the cluster's settings stay.
-
-    Every process started with it ends when this process does, whatever ends this one.
-    """
+    """Returns an MPI environment that keeps the user's and the cluster's settings. Processes started with it never outlive this one."""
     values = {}
     if _is_one_host():
-        values["OMPI_MCA_pml"] = "ob1"  # what Open MPI finds there by itself, 0.2 s later
-        values["OMPI_MCA_btl"] = "^tcp,ofi,openib,uct"  # memory is enough; to look for networks takes a second, and Open MPI 5 complains
-        values["OMPI_MCA_btl_vader_single_copy_mechanism"] = "none"  # many containers forbid it, and every message would complain
+        values["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
+        values["OMPI_MCA_btl"] = "^tcp,ofi,openib,uct"  # shared memory suffices; probing networks takes a second, and Open MPI 5 warns
+        values["OMPI_MCA_btl_vader_single_copy_mechanism"] = "none"  # many containers forbid it, causing a warning per message
         if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait forever for the cores that this step holds
             values.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
         if not all(name in os.environ for name in PLACES):
@@ -244,26 +240,26 @@ def environment():
 
 
 def processes():
-    """{process: (its name, its parent, its session)}, without those that have ended."""
+    """Returns {pid: (name, parent, session)} for all live processes."""
     found = {}
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:
                 name, _, rest = (entry / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
             except OSError:
-                continue  # it ended meanwhile
+                continue  # it has just exited
             state, parent, _, session = rest.split()[:4]
             if state != "Z":
                 found[int(entry.name)] = name, int(parent), int(session)
     return found
 
 
-_sessions = {}  # {leader: its own and those that its launcher opened}, as a process whose parent is gone does not tell
+_sessions = {}  # {leader: its session and those its launcher opened}; cached because orphans cannot be traced to their parent
 
 
 def session_members(leader):
-    """Processes of the session that `leader` opened. Open MPI gives each rank its own process group; MPICH 4.2 its own session, which
-    counts. Sessions that others open are to outlive them, like that of _guard()."""
+    """Returns the processes in the session of `leader`. Open MPI gives each rank a process group and MPICH 4.2 a session; both are
+    included. Sessions opened by other programs, such as _guard(), are meant to survive and are excluded."""
     table, known = processes(), _sessions.setdefault(leader, {leader})
     launchers = {process for process, (name, *_) in table.items() if name.startswith(("mpi", "hydra"))}
     while more := {session for _, parent, session in table.values() if parent in launchers and table[parent][2] in known} - known:
@@ -311,7 +307,7 @@ def suspend(process):
 
 
 def run(command, quiet=False):
-    """The exit code of a program that prints to this one's output; all it started ends with it."""
+    """Runs a program, stops any processes that it leaves behind, and returns its exit code."""
     sys.stdout.flush()
     process = subprocess.Popen([str(part) for part in command], env=environment(), stdin=subprocess.DEVNULL,
                                stdout=subprocess.DEVNULL if quiet else None, start_new_session=True)
@@ -321,9 +317,9 @@ def run(command, quiet=False):
         end(process)
 
 
-def who_passes_on(leader):
-    """Whom to tell that `leader` and all it started shall end. An MPI launcher ends its ranks and cleans up after itself; but Open MPI 5
-    gives them 0.3 s then, and drops what they say. Where a rank ends by itself, versions 4 and 5 let the others speak."""
+def termination_target(leader):
+    """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`. A terminated Open MPI 5 launcher
+    gives its ranks 0.3 s and drops their output. If a rank exits first, versions 4 and 5 forward the output of the others."""
     for process, (_, parent, _) in processes().items():
         with contextlib.suppress(OSError):
             if parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{process}/environ").read_bytes():
@@ -332,9 +328,9 @@ def who_passes_on(leader):
 
 
 def end(process, grace=5.0):
-    """Ends a process started with start_new_session=True and all it started: SIGTERM, `grace` seconds, SIGKILL."""
+    """Stops a process started with start_new_session=True, and its descendants: SIGTERM, then SIGKILL after `grace` seconds."""
     for number, wait in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
-        targets = [who_passes_on(process.pid)] if number == signal.SIGTERM and process.poll() is None else session_members(process.pid)
+        targets = [termination_target(process.pid)] if number == signal.SIGTERM and process.poll() is None else session_members(process.pid)
         send_signal(number, targets)
         deadline = time.monotonic() + wait
         while time.monotonic() < deadline:

@@ -1,26 +1,21 @@
-"""Signals to the commands that start "bin/train": SIGUSR1 saves, nohup holds, and no signal leaves ranks behind."""
+"""Tests signals to the commands that start "bin/train": SIGUSR1 saves a checkpoint, nohup works, and no ranks are left behind."""
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
 import sys
-import tempfile
-import time
-import unittest
 from pathlib import Path
 
+from analysis.fixture import FolderTest, wait_for
 from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
 
 ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "100000"}
 SWEEP = 'name = "endless"\nreason = "A test."\n{}[defaults]\n' + "".join(f'{name} = "{value}"\n' for name, value in ENDLESS.items())
 
 
-class Signals(unittest.TestCase):
-    def setUp(self):
-        self.folder = Path(tempfile.mkdtemp(suffix=" with blanks")).resolve()
-        self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
+class Signals(FolderTest):
+    prefix = "with blanks "
 
     def processes(self):
         """The state letters of all processes that descend from start()."""
@@ -31,12 +26,6 @@ class Signals(unittest.TestCase):
                     found.append((process / "stat").read_text().rpartition(") ")[2][0])
         return found
 
-    def wait(self, what, condition):
-        deadline = time.monotonic() + SECONDS
-        while not condition():
-            self.assertLess(time.monotonic(), deadline, what)
-            time.sleep(0.02)
-
     def start(self, *command, until=None):
         """Starts a command and waits until it trains, or for another condition."""
         process = subprocess.Popen(command, env={**os.environ, "SIGNALS_TEST": str(self.folder)}, stdin=subprocess.DEVNULL,
@@ -44,7 +33,7 @@ class Signals(unittest.TestCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         until = until or (lambda: any(self.folder.rglob("*.running.*")))
-        self.wait("it does not start", lambda: until() or self.assertIsNone(process.poll()))
+        wait_for(lambda: until() or self.assertIsNone(process.poll()))
         return process
 
     def job(self, name, *arguments):
@@ -60,11 +49,11 @@ class Signals(unittest.TestCase):
     def assert_ends(self, process, number, code=None):
         process.send_signal(number)
         self.assertEqual(process.wait(SECONDS), code or -number)
-        self.wait("processes are left", lambda: not self.processes())
+        wait_for(lambda: not self.processes())
         if code == 42:
             self.assertTrue(any(self.folder.rglob("*checkpoint*")), list(self.folder.iterdir()))
 
-    def test_sigusr1_saves_and_nohup_holds(self):
+    def test_sigusr1_saves_a_checkpoint_and_nohup_ignores_sighup(self):
         process = self.start("nohup", *self.train())
         process.send_signal(signal.SIGHUP)
         self.assert_ends(process, signal.SIGUSR1, 42)
@@ -79,7 +68,7 @@ class Signals(unittest.TestCase):
         process = self.start(*self.train())
         for number, stopped in ((signal.SIGTSTP, {True}), (signal.SIGCONT, {False}), (signal.SIGTSTP, {True})):
             process.send_signal(number)
-            self.wait(number.name, lambda: {state == "T" for state in self.processes()} == stopped)
+            wait_for(lambda: {state == "T" for state in self.processes()} == stopped)
         self.assert_ends(process, signal.SIGKILL)
 
     def test_a_killed_sweep_leaves_nothing(self):
@@ -93,7 +82,3 @@ class Signals(unittest.TestCase):
         (cluster := self.folder / "cluster.toml").write_text('time = "10:00"\nranks-per-node = 3\n')
         subprocess.check_output(self.job("slurm.py", self.sweep_file(), cluster, "--results", self.folder, "--dry-run"))
         self.assert_ends(self.start("bash", self.folder / "endless/slurm/1.sh"), signal.SIGKILL)
-
-
-if __name__ == "__main__":
-    unittest.main()

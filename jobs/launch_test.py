@@ -1,4 +1,4 @@
-"""Starting "bin/train" on the machines that people have: hardware threads, taskset, Slurm allocations, quotas, a small /dev/shm."""
+"""Tests launching "bin/train" with hardware threads, taskset, Slurm allocations, CPU quotas and a small /dev/shm."""
 
 import math
 import os
@@ -10,6 +10,8 @@ from pathlib import Path
 from unittest import mock
 
 import h5py
+
+from analysis.fixture import FolderTest
 from jobs import launch
 from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
 
@@ -17,11 +19,7 @@ CPUS = sorted(os.sched_getaffinity(0))
 ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}
 
 
-class Machines(unittest.TestCase):
-    def setUp(self):
-        self.folder = Path(tempfile.mkdtemp())
-        self.addCleanup(shutil.rmtree, self.folder)
-
+class Machines(FolderTest):
     def train(self, *options, prefix=(), **variables):
         """Runs jobs/train. Returns `ranks`, `cores` and `oversubscribed` of its result."""
         out = Path(tempfile.mkdtemp(dir=self.folder)) / "x.h5"
@@ -86,7 +84,7 @@ class Machines(unittest.TestCase):
         for variables in ({"TMPDIR": str(awkward)}, {"TMPDIR": "/proc/none"}, {**ONE_TASK, "SLURM_JOB_CPUS_PER_NODE": "1"}):
             self.train("--ranks", "4", prefix=small, **variables)
 
-    def test_a_foreign_launcher_first_in_path_is_passed_over(self):
+    def test_a_foreign_launcher_first_in_path_is_skipped(self):
         for name in ("mpirun", "mpiexec", "mpirun.openmpi"):
             (self.folder / name).write_text("#!/bin/sh\necho 'mpirun (Open MPI) 9.0.0'; exit 1\n")
             (self.folder / name).chmod(0o755)
@@ -123,7 +121,3 @@ class Choices(unittest.TestCase):
         self.assertEqual(self.quota("4:memory:/x\n3:cpu,cpuacct:/docker/0123\n", first), 0.75, "a path of the host")
         first["cpu,cpuacct/cpu.cfs_quota_us"] = "-1\n"
         self.assertEqual(self.quota("3:cpu,cpuacct:/\n", first), math.inf, "no limit")
-
-
-if __name__ == "__main__":
-    unittest.main()

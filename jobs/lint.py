@@ -1,18 +1,19 @@
-"""Checks the rules of the repository that a machine can check: python jobs/lint.py
+"""Checks the rules of the repository on all files that git does not ignore: python jobs/lint.py
 
-Prints "FILE:LINE: sentence" for each breach and exits 1 if there is one; lines that start with "warning" break nothing.
-It looks at what git tracks and at untracked files that git does not ignore.
+Prints "FILE:LINE: message" for each violation and exits with 1 if there is any. Warnings do not affect the exit code.
 """
 
 import argparse
+import ast
+import graphlib
 import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-# Who may include whom: for the files of a folder (the first match counts), the folders (or single files) they may use besides their own.
-# What an allowed folder may include is allowed with it. "mpi.h" stands for MPI's header.
+# The dependency rules of the repository. C++ files may include their own folder and the folders or files listed for it, transitively.
+# The first matching pattern applies. "mpi.h" is MPI's header.
 INCLUDES = [
     ("kernels/base", []),
     ("kernels/device", ["kernels/base"]),
@@ -27,21 +28,24 @@ INCLUDES = [
     ("partitions", ["kernels/base", "kernels/testing"]),
     ("bench", ["kernels", "comm", "partitions", "mpi.h"]),
 ]
+# Python packages may import the packages listed for them. Cycles between modules are forbidden, even through imports inside functions.
+IMPORTS = {"analysis": ["partitions"], "partitions": ["analysis", "jobs"], "jobs": ["analysis", "partitions"]}
+PATH_EDIT = re.compile(r"\bsys\.path(\.(insert|append|extend)|(\[.*\])? *\+?= )")
 CODE_FOLDERS = ("kernels", "comm", "partitions", "bench")
 TOP = set(CODE_FOLDERS) | {"jobs", "results", "analysis", ".ci", ".gitignore", ".clang-format", "Makefile", "README.md", "LICENSE"}
 CODE = {".cc", ".h", ".cu", ".cuh", ".py", ".sh"}
 TEXT = CODE | {".md", ".toml", ".txt", ".debian"}
 LONG, LONGEST, WIDEST = 300, 500, 140
 MAKE = re.compile(r"^Makefile$|\.mk$")
-HOPES = {"fast", "new", "opt", "final", "tmp"}  # words that name a hope instead of an idea
-# Spelled so that this file does not find itself.
+VAGUE = {"fast", "new", "opt", "final", "tmp"}  # these words say nothing about what the code does
+# The split strings keep this file from matching its own patterns.
 MACHINE_PATH = re.compile(r"(?<![\w.$}])/(?:home|work|tmp|root|Users)/")
-UNOWNED = re.compile(r"\b(?:TO" r"DO|FIX" r"ME|XX" r"X)\b")
+UNFINISHED = re.compile(r"\b(?:TO" r"DO|FIX" r"ME|XX" r"X)\b")
 NAME = re.compile(r"[a-z0-9_]+(\.[a-z0-9_]+)*")
 
 
 def folder_rule(path):
-    """(the folder that `path` counts to, the folders it may use besides), or None outside the code folders."""
+    """Returns (the folder that owns `path`, the folders it may include), or None if no rule applies."""
     parts = path.split("/")
     for pattern, allowed in INCLUDES:
         wanted = pattern.split("/")
@@ -51,7 +55,7 @@ def folder_rule(path):
 
 
 def reachable(allowed):
-    """The folders of `allowed` and what they may include themselves."""
+    """Returns the transitive closure of the folders in `allowed`."""
     found, waiting = set(), list(allowed)
     while waiting:
         folder = waiting.pop()
@@ -78,59 +82,86 @@ def check_includes(path, lines):
                 yield number, f"{own} must not include mpi.h"
         elif target.split("/")[0] in CODE_FOLDERS:
             if not any(target == name or target.startswith(name + "/") for name in may):
-                yield number, f"{own} must not include {target}; it may use {', '.join(sorted(may - {own})) or 'nothing of ours'}"
+                yield number, f"{own} must not include {target}; it may use {', '.join(sorted(may - {own})) or 'no other folder'}"
         elif found[1] == '"':
             yield number, f'#include "{target}" must be relative to the top of the repository'
 
 
+def imports(lines):
+    """Yields (line number, module) for each import of a Python file. `from a import b` yields both a and a.b."""
+    for node in ast.walk(ast.parse("\n".join(lines))):
+        if isinstance(node, ast.Import):
+            yield from ((node.lineno, alias.name) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            yield from ((node.lineno, f"{node.module}{suffix}") for suffix in ("", *(f".{alias.name}" for alias in node.names)))
+
+
+def check_imports(sources):
+    """Yields the violations of IMPORTS, and one import cycle if there is any. `sources` maps Python files to their lines."""
+    graph = {}
+    for path, lines in sources.items():
+        own, found = path.partition("/")[0], list(imports(lines))
+        graph[path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")] = [module for _, module in found]
+        for number, package in sorted({(number, module.partition(".")[0]) for number, module in found}):
+            if package in IMPORTS and package not in (own, *IMPORTS.get(own, [])):
+                yield f"{path}:{number}: {own} must not import {package}"
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        cycle = error.args[1][::-1]
+        yield f"{cycle[0].replace('.', '/')}.py:1: import cycle: {' -> '.join(cycle)}"
+
+
 def words(identifier):
-    """The words of a snake_case or PascalCase identifier, in lower case."""
+    """Returns the words of a snake_case or PascalCase identifier, in lower case."""
     return {part.lower() for part in re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+", identifier)}
 
 
 def check_names(path, lines):
-    """Functions and types whose names hope. Only names of several words: `new` alone is C++'s own."""
+    """Yields functions and types with a vague word in their name. Single words are exempt, since `new` is a C++ keyword."""
     python = path.endswith(".py")
     pattern = r"\b(?:def|class)\s+(\w+)" if python else r"\b(?:struct|class|enum|union)\s+(\w+)|\b(\w+)\s*\("
     for number, line in enumerate(lines, 1):
         for found in re.finditer(pattern, line.split("//")[0]):
             name = next(filter(None, found.groups()))
-            hopes = words(name) & HOPES
-            if hopes and len(words(name)) > 1:
-                yield number, f"the name {name} says '{hopes.pop()}': name the idea instead"
+            vague = words(name) & VAGUE
+            if vague and len(words(name)) > 1:
+                yield number, f"the name {name} contains '{vague.pop()}'; describe what it does instead"
 
 
 def check_path(path):
-    """Breaches of the path alone, as sentences."""
+    """Yields a message for each rule that the path violates."""
     name, suffix = Path(path).name, Path(path).suffix
     if path.split("/")[0] not in TOP:
         yield f"{path.split('/')[0]} does not belong at the top of the repository"
     if suffix in CODE and not NAME.fullmatch(name):
         yield "the file's name is not snake_case"
-    if suffix in CODE and words(name) & HOPES:
-        yield f"the file's name says '{(words(name) & HOPES).pop()}': name the idea instead"
-    if suffix == ".py" and path.split("/")[0] not in ("jobs", "analysis", "partitions"):
+    if suffix in CODE and words(name) & VAGUE:
+        yield f"the file name contains '{(words(name) & VAGUE).pop()}'; describe what it does instead"
+    if suffix == ".py" and path.split("/")[0] not in IMPORTS:
         yield "Python belongs in jobs/, analysis/ and partitions/ only"
 
 
 def check_text(path, lines):
-    """Breaches in the text, as (line number, sentence)."""
+    """Yields (line number, message) for each violation in a file's text."""
     suffix, name = Path(path).suffix, Path(path).name
     if suffix in CODE and len(lines) > LONGEST:
         yield len(lines), f"{len(lines)} lines; split at {LONGEST}"
     for number, line in enumerate(lines, 1):
         if found := MACHINE_PATH.search(line):
-            yield number, f"a path of one machine: {line[found.start() :].split()[0]}"
+            yield number, f"machine-specific path: {line[found.start() :].split()[0]}"
+        if PATH_EDIT.search(line):
+            yield number, "do not patch the import path; use python -m or jobs/bootstrap.py"
         if suffix not in TEXT and not MAKE.search(name):
             continue
         if line != line.rstrip():
-            yield number, "space at the end of the line"
+            yield number, "trailing whitespace"
         if suffix in CODE and len(line) > WIDEST:
             yield number, f"{len(line)} columns; break it at {WIDEST}"
         if "\t" in line and not MAKE.search(name):
             yield number, "a tab"
-        if found := UNOWNED.search(line):
-            yield number, f"'{found[0]}' is owned by nobody: do it or state the limit"
+        if found := UNFINISHED.search(line):
+            yield number, f"'{found[0]}' marks unfinished work; finish it or document the limitation"
     if name.endswith("_mpi_test.cc") and not any(re.fullmatch(r"// ranks: *\d[\d ]*", line) for line in lines):
         yield 1, 'a *_mpi_test.cc needs a line such as "// ranks: 1 2 3"'
     if suffix in (".cc", ".h", ".cu", ".cuh"):
@@ -145,51 +176,53 @@ def folders_without_readme(paths):
 
 
 def lint(root, paths):
-    """(breaches, warnings) of the files `paths` below `root`, as printable lines."""
-    breaches, warnings = [], []
+    """Checks the files `paths` below `root`. Returns (violations, warnings) as printable lines."""
+    violations, warnings, python = [], [], {}
     for path in sorted(paths):
-        breaches += [f"{path}:1: {sentence}" for sentence in check_path(path)]
+        violations += [f"{path}:1: {message}" for message in check_path(path)]
         try:
             lines = (root / path).read_text(encoding="utf-8").splitlines()
         except UnicodeDecodeError:
-            continue  # pictures and the like
-        breaches += [f"{path}:{number}: {sentence}" for number, sentence in check_text(path, lines)]
+            continue  # a binary file
+        if path.endswith(".py"):
+            python[path] = lines
+        violations += [f"{path}:{number}: {message}" for number, message in check_text(path, lines)]
         if Path(path).suffix in CODE and LONG < len(lines) <= LONGEST:
             warnings.append(f"warning: {path} has {len(lines)} lines, more than {LONG}")
-    breaches += [f"{Path(folder) / 'README.md'}:1: is missing; it says what belongs into the folder"
-                 for folder in folders_without_readme(set(paths))]
-    return breaches, warnings
+    violations += check_imports(python)
+    violations += [f"{Path(folder) / 'README.md'}:1: is missing; every folder needs one" for folder in folders_without_readme(set(paths))]
+    return violations, warnings
 
 
-def check_shape(root, paths, formatter):
-    """Breaches of .clang-format, one a file."""
+def check_format(root, paths, formatter):
+    """Returns the first violation of .clang-format in each file."""
     sources = [path for path in sorted(paths) if Path(path).suffix in (".cc", ".h", ".cu", ".cuh")]
     with ThreadPoolExecutor() as pool:
         parts = pool.map(lambda part: subprocess.run([formatter, "--dry-run", *part], cwd=root, stderr=subprocess.PIPE, text=True),
                          [sources[i : i + 32] for i in range(0, len(sources), 32)])
         found = [line for part in parts for line in part.stderr.splitlines()]
-    breaches = {}
+    violations = {}
     for line in found:
         if place := re.match(r"(\S+?):(\d+):\d+: (?:warning|error): ", line):
-            breaches.setdefault(place[1], f"{place[1]}:{place[2]}: is not formatted; `make format` does it")
+            violations.setdefault(place[1], f"{place[1]}:{place[2]}: is not formatted; run `make format`")
         elif ": error:" in line or "No such file" in line:
-            breaches.setdefault(line, line)
-    return list(breaches.values())
+            violations.setdefault(line, line)
+    return list(violations.values())
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="check the rules of the repository")
+    parser = argparse.ArgumentParser(description="Check the rules of the repository.")
     parser.add_argument("--root", default=str(Path(__file__).resolve().parent.parent), help=argparse.SUPPRESS)
-    parser.add_argument("--formatter", metavar="CLANG_FORMAT", help="check the shape of C++ and CUDA sources, too")
+    parser.add_argument("--formatter", metavar="CLANG_FORMAT", help="also check the formatting of C++ and CUDA sources")
     options = parser.parse_args(arguments)
     root = Path(options.root)
     listed = subprocess.run(["git", "ls-files", "-z", "-co", "--exclude-standard"], cwd=root, check=True, stdout=subprocess.PIPE)
     paths = [path for path in listed.stdout.decode().split("\0") if path and (root / path).is_file()]
-    breaches, warnings = lint(root, paths)
+    violations, warnings = lint(root, paths)
     if options.formatter:
-        breaches += check_shape(root, paths, options.formatter)
-    print("\n".join(warnings + breaches + [f"{len(paths)} files, {len(breaches)} breaches"]))
-    return 1 if breaches else 0
+        violations += check_format(root, paths, options.formatter)
+    print("\n".join(warnings + violations + [f"{len(paths)} files, {len(violations)} violations"]))
+    return 1 if violations else 0
 
 
 if __name__ == "__main__":

@@ -1,36 +1,34 @@
-"""Every rule of lint.py: a file that breaks it is reported at its line, its correct twin is not."""
+"""Tests each rule of lint.py with a file that violates it and one that does not."""
 
 import subprocess
 import sys
-import tempfile
-import unittest
 from pathlib import Path
 
+from analysis.fixture import FolderTest, capture
 from jobs import lint
 
 HOME = "/ho" "me/somebody/data"
-UNOWNED = "TO" "DO"
+UNFINISHED = "TO" "DO"
 
 
-class RuleTest(unittest.TestCase):
-    def breaches(self, path, text):
-        with tempfile.TemporaryDirectory() as folder:
-            file = Path(folder) / path
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text)
-            readme = file.parent / "README.md"
-            readme.write_text("What belongs here.\n")
-            return lint.lint(Path(folder), {path, str(readme.relative_to(folder))})
+class RuleTest(FolderTest):
+    def violations(self, path, text):
+        file = self.folder / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+        readme = file.parent / "README.md"
+        readme.write_text("A folder.\n")
+        return lint.lint(self.folder, {path, str(readme.relative_to(self.folder))})
 
-    def assert_broken(self, path, text, line, sentence):
-        found, _ = self.breaches(path, text)
+    def assert_broken(self, path, text, line, message):
+        found, _ = self.violations(path, text)
         self.assertEqual(len(found), 1, found)
-        self.assertRegex(found[0], f"^{path}:{line}: .*{sentence}")
+        self.assertRegex(found[0], f"^{path}:{line}: .*{message}")
 
     def assert_clean(self, path, text):
-        self.assertEqual(self.breaches(path, text)[0], [])
+        self.assertEqual(self.violations(path, text)[0], [])
 
-    def test_who_may_include_whom(self):
+    def test_include_rules(self):
         allowed = [
             ("kernels/conv2d/conv2d_host.cc", "kernels/base/error.h"),
             ("kernels/conv2d/conv2d_host.cc", "kernels/conv2d/conv2d.h"),
@@ -64,6 +62,15 @@ class RuleTest(unittest.TestCase):
                 self.assert_broken(path, f"#include <vector>\n#include <{header}>\n", 2, "must not include")
         self.assert_broken("comm/gossip/gossip.cc", '#include "gossip.h"\n', 1, "relative to the top")
 
+    def test_import_rules(self):
+        self.assert_clean("jobs/a.py", "from analysis import b\n")
+        for line in ("import jobs", "from jobs import a", "from jobs.a import f", "def f(): import jobs.a"):
+            self.assert_broken("analysis/b_test.py", line, 1, "must not import jobs")
+        self.assert_broken("jobs/c.py", "sys." "path.insert(0, '..')\n", 1, "import path")
+        self.assert_clean("jobs/a.py", "from jobs import c\n")
+        self.assert_clean("jobs/c.py", "def f():\n    from jobs.a import g\n")
+        self.assertRegex(lint.lint(self.folder, {"jobs/a.py", "jobs/c.py"})[0][0], "import cycle: .*jobs.c")
+
     def test_names(self):
         self.assert_broken("kernels/mix/Mix.cc", "", 1, "snake_case")
         self.assert_broken("kernels/mix/mix_fast.cc", "", 1, "'fast'")
@@ -77,49 +84,38 @@ class RuleTest(unittest.TestCase):
         self.assert_broken("tools/README.md", "words\n", 1, "tools does not belong")
         found, _ = lint.lint(Path("/nowhere"), set())
         self.assertEqual(found, [])
-        with tempfile.TemporaryDirectory() as folder:
-            (Path(folder) / "Makefile").write_text("")
-            self.assertEqual(lint.lint(Path(folder), {"Makefile"})[0], ["README.md:1: is missing; it says what belongs into the folder"])
+        (self.folder / "Makefile").write_text("")
+        self.assertEqual(lint.lint(self.folder, {"Makefile"})[0], ["README.md:1: is missing; every folder needs one"])
 
     def test_text(self):
-        self.assert_broken("jobs/run.py", f"a = 1\nb = '{HOME}'\n", 2, "a path of one machine")
-        self.assert_broken("results/rows.csv", f"1,{HOME}\n", 1, "a path of one machine")
-        self.assert_broken("comm/gossip/gossip.cc", "int a; \n", 1, "space at the end")
+        self.assert_broken("jobs/run.py", f"a = 1\nb = '{HOME}'\n", 2, "machine-specific path")
+        self.assert_broken("results/rows.csv", f"1,{HOME}\n", 1, "machine-specific path")
+        self.assert_broken("comm/gossip/gossip.cc", "int a; \n", 1, "trailing whitespace")
         self.assert_broken("comm/gossip/gossip.cc", "\tint a;\n", 1, "a tab")
-        self.assert_broken("jobs/run.py", f"# {UNOWNED}: later\n", 1, "owned by nobody")
+        self.assert_broken("jobs/run.py", f"# {UNFINISHED}: later\n", 1, "marks unfinished work")
         self.assert_clean("jobs/run.py", f"a = 'https://example.org/home'\nb = 'analysis{HOME}'\n")
 
     def test_lengths(self):
         self.assert_broken("jobs/run.py", "a = 1\n" * 501, 501, "501 lines")
-        found, warnings = self.breaches("jobs/run.py", "a = 1\n" * 301)
+        found, warnings = self.violations("jobs/run.py", "a = 1\n" * 301)
         self.assertEqual((found, len(warnings)), ([], 1))
-        self.assertEqual(self.breaches("jobs/run.py", "a = 1\n" * 300), ([], []))
+        self.assertEqual(self.violations("jobs/run.py", "a = 1\n" * 300), ([], []))
 
     def test_an_mpi_test_names_its_ranks(self):
         self.assert_broken("comm/gossip/gossip_mpi_test.cc", "int a;\n", 1, "ranks")
         self.assert_clean("comm/gossip/gossip_mpi_test.cc", "// ranks: 1 2 3\nint a;\n")
 
 
-class ProgramTest(unittest.TestCase):
-    def test_it_looks_at_tracked_and_untracked_files_but_not_at_ignored_ones(self):
-        with tempfile.TemporaryDirectory() as folder:
-            root = Path(folder)
-            subprocess.run(["git", "init", "-q", folder], check=True)
-            (root / "README.md").write_text("What this is.\n")
-            (root / ".gitignore").write_text("build/\n")
-            (root / "build").mkdir()
-            (root / "build/x.py").write_text("\t\n")
-
-            def run():
-                done = subprocess.run([sys.executable, lint.__file__, "--root", folder], stdout=subprocess.PIPE, text=True)
-                return done.returncode, done.stdout
-
-            self.assertEqual(run(), (0, "2 files, 0 breaches\n"))
-            (root / "notes.md").write_text("words \n")
-            code, output = run()
-            self.assertEqual(code, 1)
-            self.assertIn("notes.md:1: space at the end of the line", output)
-
-
-if __name__ == "__main__":
-    unittest.main()
+class ProgramTest(FolderTest):
+    def test_untracked_files_are_checked_unless_ignored(self):
+        subprocess.run(["git", "init", "-q", self.folder], check=True)
+        (self.folder / "README.md").write_text("A project.\n")
+        (self.folder / ".gitignore").write_text("build/\n")
+        (self.folder / "build").mkdir()
+        (self.folder / "build/x.py").write_text("\t\n")
+        command = [sys.executable, lint.__file__, "--root", self.folder]
+        self.assertEqual(capture(command), (0, "2 files, 0 violations\n"))
+        (self.folder / "notes.md").write_text("words \n")
+        code, output = capture(command)
+        self.assertEqual(code, 1)
+        self.assertIn("notes.md:1: trailing whitespace", output)

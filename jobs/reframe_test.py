@@ -1,16 +1,15 @@
-"""The ReFrame checks under the configuration that sites copy, on this host and through a Slurm: "bin/comm_bench", "bin/bench_train" and
-"bin/bench_kernels", with a kernel of the host in place of a GPU's."""
+"""Runs the ReFrame checks with the example configuration, locally and through Slurm. They need "bin/comm_bench", "bin/bench_train" and
+"bin/bench_kernels". A host kernel replaces the GPU kernels."""
 
 import json
 import os
 import re
 import runpy
-import subprocess
 import sys
-import tempfile
 import unittest
 from pathlib import Path
 
+from analysis.fixture import FolderTest, capture
 from jobs import launch, slurm_on_host
 
 CHECKS = Path(__file__).resolve().parent / "reframe"
@@ -26,25 +25,18 @@ SETTINGS = {
 
 
 @unittest.skipUnless(REFRAME.is_file(), f"no ReFrame: {sys.executable} -m pip install -r jobs/setup/reframe.txt")
-class ReframeTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class ReframeTest(FolderTest):
     def check(self, partition, environment, nodes=1, **changes):
-        """Exit code and output of the checks on SYSTEM:PARTITION of site.py, changed as a site would change it."""
+        """Runs the checks on SYSTEM:PARTITION of site.py with `changes` applied. Returns the exit code and the output."""
         site = runpy.run_path(str(CHECKS / "site.py"))["site_configuration"]
         for system in site["systems"]:
             for one in system["partitions"]:
                 if f"{system['name']}:{one['name']}" == partition:
                     one.update(changes)
         (self.folder / "site.json").write_text(json.dumps(site))
-        done = subprocess.run([REFRAME, "--nocolor", "-C", "site.json", "--system", partition, "-c", CHECKS, "-r",
-                               *(f"--setvar={name}={value}" for name, value in {**SETTINGS, "nodes": nodes}.items())],
-                              cwd=self.folder, env={**environment, "HOME": str(self.folder), "TMPDIR": str(self.folder)}, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=200)
-        return done.returncode, done.stdout
+        return capture([REFRAME, "--nocolor", "-C", "site.json", "--system", partition, "-c", CHECKS, "-r",
+                        *(f"--setvar={name}={value}" for name, value in {**SETTINGS, "nodes": nodes}.items())],
+                       cwd=self.folder, env={**environment, "HOME": str(self.folder), "TMPDIR": str(self.folder)})
 
     def assert_figures(self, output, **more):
         figures = {name: (float(value), unit) for name, value, unit in re.findall(r"^P: (\S+): (\S+) (\S+) ", output, re.MULTILINE)}
@@ -62,7 +54,7 @@ class ReframeTest(unittest.TestCase):
         self.assertRegex(output, r"OK \] \(\d/3\) comm_bench")
         self.assertRegex(output, r"failed to meet references: lenet/group=\S+ samples/s, expected 1000000000")
 
-    def test_on_two_nodes_of_a_slurm(self):
+    def test_on_two_slurm_nodes(self):
         if why := slurm_on_host.missing():
             self.skipTest(why)
         with slurm_on_host.Cluster(self.folder, nodes=2, cpus=1) as cluster:
@@ -70,7 +62,3 @@ class ReframeTest(unittest.TestCase):
                                       processor={"num_cpus": 1, "num_cpus_per_core": 1}, extras={})
         self.assertEqual(code, 0, output)
         self.assert_figures(output)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,14 +1,6 @@
-"""Runs every test and counts: python jobs/run_tests.py --build build [--cuda on_cpu|gpu|none] [--full] [--only REGEX]
+"""Runs all C++ and Python tests and counts the outcomes. jobs/testing.md describes the conventions.
 
-A program under BUILD/tests is a GoogleTest program; *_mpi_test is started under mpirun once for each number in its
-source's line "// ranks: 1 2 3" ("// full ranks:" with --full, where there is one), and prints on rank 0 only.
-Programs of *_cuda_test.cc and *_cuda_mpi_test.cc run CUDA kernels: --cuda on_cpu takes those under BUILD/cuda_on_cpu,
-where the kernels are translated, those of kernels/ once for each order of threads (the others: all with --full);
---cuda gpu runs those under BUILD/gpu and nothing else; --cuda none skips them by name. A line "// environment:
-NAME=VALUE" in such a source is set for its program. Python tests are {jobs,analysis,partitions}/*_test.py. A program that
-crashes, runs out of time, reports no test or reports fewer than it ran counts as failed. Every skipped test is printed with
-its reason, and of a run that passes the lines that start with "| ". The last line is "N passed, N failed, N skipped"; the
-exit code is 0 only if something passed and nothing failed.
+The last line is "N passed, N failed, N skipped". The exit code is 0 only if some tests passed and none failed.
 """
 
 import argparse
@@ -36,12 +28,12 @@ _OUTCOME = re.compile(r"\[(       OK |  FAILED  |  SKIPPED )\] (\S+?)(?:, where 
 _RAN = re.compile(r"^\[==========\] (\d+) tests? (?:from \d+ test suites? )?ran\.")
 _DISABLED = re.compile(r"YOU HAVE (\d+) DISABLED TEST")
 _CUDA_TEST = re.compile(r"_cuda(_mpi)?_test$")
-ORDERS = ("forward", "reversed", "random:1")  # of threads within a block, where kernels run on the CPU
+ORDERS = ("forward", "reversed", "random:1")  # thread orders within a block, for kernels that run on the CPU
 
 
 @dataclass
 class Run:
-    """One start of one test program. `command` is None where `problem` says why it cannot start."""
+    """One invocation of a test program. If it cannot start, `command` is None and `problem` gives the reason."""
 
     name: str
     command: list = None
@@ -58,13 +50,13 @@ class Report:
     passed: int = 0
     failed: int = 0
     skips: list = field(default_factory=list)  # (test, reason)
-    problem: str = ""  # what is wrong with the program as a whole
+    problem: str = ""  # a failure of the whole program, such as a crash
     output: str = ""
     seconds: float = 0.0
 
 
 def count(output, exit_code):
-    """The Report of a program's output. What GoogleTest's lines do not account for counts as one failed test more."""
+    """Parses a program's output into a Report. A problem that GoogleTest's lines do not explain counts as one more failure."""
     report, ran, disabled, reason = Report(output=output), None, 0, []
     for line in output.splitlines():
         if line.startswith("[ RUN      ]"):
@@ -76,8 +68,8 @@ def count(output, exit_code):
             elif mark == "FAILED":
                 report.failed += 1
             else:
-                said = next((i for i, text in enumerate(reason) if text.endswith("Skipped")), None)
-                words = " ".join(" ".join(reason[said + 1 :]).split()) if said is not None else ""
+                marker = next((i for i, text in enumerate(reason) if text.endswith("Skipped")), None)
+                words = " ".join(" ".join(reason[marker + 1 :]).split()) if marker is not None else ""
                 report.skips.append((test, words or "no reason given"))
             reason = []
         elif found := _RAN.match(line):
@@ -103,7 +95,7 @@ def count(output, exit_code):
 
 
 def ranks_line(source, full):
-    """Rank counts that a *_mpi_test.cc asks for; empty where it has no such line."""
+    """Returns the rank counts that a *_mpi_test.cc declares, or an empty list."""
     text = source.read_text(encoding="utf-8")
     for label in (["full ranks"] if full else []) + ["ranks"]:
         if found := re.search(rf"^// {label}: *(\d[\d ]*)$", text, re.MULTILINE):
@@ -112,7 +104,7 @@ def ranks_line(source, full):
 
 
 def environment_line(source, full):
-    """What a test wants to find in its environment: "// environment: NAME=VALUE NAME=VALUE", "// full environment:" with --full."""
+    """Returns the variables of a test's "// environment: NAME=VALUE ..." line, and with `full` of "// full environment:" too."""
     values, text = {}, source.read_text(encoding="utf-8")
     for label in ["environment"] + (["full environment"] if full else []):
         if found := re.search(rf"^// {label}: *(\w+=\S+(?: +\w+=\S+)*)$", text, re.MULTILINE):
@@ -121,7 +113,7 @@ def environment_line(source, full):
 
 
 def program_runs(name, program, source, full):
-    """One start of a test program, or one for each number of ranks."""
+    """Returns the Runs of a test program: one, or one per rank count for an MPI test."""
     if not name.endswith("_mpi_test"):
         return [Run(name, [str(program)], source=source, program=program)]
     ranks = ranks_line(source, full)
@@ -136,20 +128,18 @@ def program_runs(name, program, source, full):
         run = Run(f"{name} on {number} rank{'s' * (number != 1)}", launcher.start([program], number, bind=False), number, source=source,
                   program=program)
         if launcher.kind == launch.MPICH and number > launch.cores() and not full:
-            run.skip = f"MPICH's ranks never yield: more than {launch.cores()} on as many cores take minutes (--full runs them)"
+            run.skip = f"MPICH busy-waits, so more ranks than the {launch.cores()} cores take minutes (--full runs them)"
         runs.append(run)
     return runs
 
 
 def sources(root):
-    """Names of all *_test.cc, without the ending."""
+    """Returns the paths of all *_test.cc files without the suffix."""
     return sorted(str(path.relative_to(root).with_suffix("")) for top in ("kernels", "comm", "partitions", "bench")
                   for path in (root / top).rglob("*_test.cc"))
 
 
 def cuda_runs(root, build, full, cuda):
-    if cuda == "none":
-        return [Run(name, skip="no nvcc: CUDA kernels are not built") for name in sources(root) if _CUDA_TEST.search(name)]
     runs = []
     for name in filter(_CUDA_TEST.search, sources(root)):
         program, source = build / ("gpu" if cuda == "gpu" else "cuda_on_cpu") / "tests" / name, root / f"{name}.cc"
@@ -167,12 +157,13 @@ def find_runs(root, build, full, cuda):
     if cuda == "gpu":
         return cuda_runs(root, build, full, cuda)
     runs = []
-    for name in (name for name in sources(root) if not _CUDA_TEST.search(name)):
-        if name.startswith("kernels/cuda_on_cpu/") and cuda == "none":
+    for name in sources(root):
+        if cuda == "none" and (_CUDA_TEST.search(name) or name.startswith("kernels/cuda_on_cpu/")):
             runs.append(Run(name, skip="no nvcc: CUDA kernels are not built"))
-        else:
+        elif not _CUDA_TEST.search(name):
             runs += program_runs(name, build / "tests" / name, root / f"{name}.cc", full)
-    runs += cuda_runs(root, build, full, cuda)
+    if cuda == "on_cpu":
+        runs += cuda_runs(root, build, full, cuda)
     for source in sorted(path for folder in ("jobs", "analysis", "partitions") for path in (root / folder).rglob("*_test.py")):
         module = ".".join(source.relative_to(root).with_suffix("").parts)
         runs.append(Run(str(source.relative_to(root)), [sys.executable, str(ROOT / "jobs/unittest_lines.py"), module], source=source))
@@ -180,7 +171,7 @@ def find_runs(root, build, full, cuda):
 
 
 def test_names(source):
-    """Suite.Name of every test of a C++ or Python file."""
+    """Yields Suite.Name for every test in a C++ or Python file."""
     suite, text = "", source.read_text(encoding="utf-8")
     for found in re.finditer(r"^(?:[A-Z_]*TEST[A-Z_]*\(\s*(\w+),\s*(\w+)\)|class (\w+)|    def (test_\w+))", text, re.MULTILINE):
         suite = found[1] or found[3] or suite
@@ -189,7 +180,7 @@ def test_names(source):
 
 
 def choose(runs, only):
-    """The runs that `only` names, whole, and the others reduced to the tests that it names."""
+    """Yields the runs whose name matches `only`, and other runs filtered to their matching tests."""
     for run in runs:
         if re.search(only, run.name):
             yield run
@@ -198,7 +189,7 @@ def choose(runs, only):
 
 
 def targets(run, build, cuda):
-    """What make must build for a run: its program, or the programs that a Python test names in quotes."""
+    """Returns the make targets of a run: its program, or the programs that a Python test names in quotes."""
     if run.program:
         return [run.program.relative_to(build)]
     text = run.source.read_text(encoding="utf-8") if run.source else ""
@@ -206,10 +197,9 @@ def targets(run, build, cuda):
 
 
 class Runner:
-    """Runs side by side as long as their ranks fit the cores; a larger run goes alone.
+    """Runs test programs in parallel while their ranks fit the cores. A run with more ranks than cores runs alone.
 
-    They start in the order in which they were asked for. Else a run that wants several cores would wait as long as others want
-    one, with the thread that is to start it, and half of the cores would be idle.
+    Runs start in order. Otherwise single-core runs would starve a larger one and block its thread, leaving half of the cores idle.
     """
 
     def __init__(self, root, build, timeout):
@@ -218,8 +208,8 @@ class Runner:
         self.changed = threading.Condition()
         self.waiting = collections.deque()
         self.processes, self.stopped = set(), False
-        temporary = launch.process_folder()  # what a killed test leaves goes with this process
-        os.chmod(temporary, 0o711)  # root's tests of permissions are another user
+        temporary = launch.process_folder()  # also removes the files of killed tests
+        os.chmod(temporary, 0o711)  # under root, permission tests switch to another user
         self.environment = {
             **launch.environment(),
             "PYTHONPATH": str(root),
@@ -259,14 +249,14 @@ class Runner:
                                            stdout=output, stderr=subprocess.STDOUT, start_new_session=True)
                 self.processes.add(process)
             try:
-                exit_code, late = process.wait(self.timeout), False
+                exit_code, timed_out = process.wait(self.timeout), False
             except subprocess.TimeoutExpired:
-                exit_code, late = -signal.SIGKILL, True
-            launch.end(process)  # also what a crashed program may have left behind
+                exit_code, timed_out = -signal.SIGKILL, True
+            launch.end(process)  # a crashed program may have left children
             self.processes.discard(process)
             output.seek(0)
             report = count(output.read().decode(errors="replace"), exit_code)
-        if late:
+        if timed_out:
             report.problem = f"still running after {self.timeout:g} s, killed"
         report.seconds = time.monotonic() - begin
         return report
@@ -296,13 +286,13 @@ def show(run, report):
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="run every test and count")
-    parser.add_argument("--build", default="build", help="the build folder [build]")
+    parser = argparse.ArgumentParser(description="Run the tests and count the outcomes.")
+    parser.add_argument("--build", default="build", help="build folder [build]")
     parser.add_argument("--cuda", default="none", choices=("on_cpu", "gpu", "none"), help="how CUDA kernels run [none]")
-    parser.add_argument("--full", action="store_true", help="also the long matrices")
-    parser.add_argument("--only", default="", metavar="REGEX", help="only programs, or tests in them (Suite.Name), whose name matches")
-    parser.add_argument("--targets", action="store_true", help="print what make must build for that, and stop")
-    parser.add_argument("--timeout", type=float, metavar="SECONDS", help="of one program [300; 1800 with --full]")
+    parser.add_argument("--full", action="store_true", help="include the long matrices")
+    parser.add_argument("--only", default="", metavar="REGEX", help="select programs or tests (Suite.Name) by name")
+    parser.add_argument("--targets", action="store_true", help="print the make targets that the selected tests need, and exit")
+    parser.add_argument("--timeout", type=float, metavar="SECONDS", help="time limit per program [300; 1800 with --full]")
     parser.add_argument("--root", default=str(ROOT), help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     root, build = Path(options.root).resolve(), Path(options.build).resolve()
@@ -311,7 +301,7 @@ def main(arguments):
     if options.targets:
         print("\n".join(sorted({f"{options.build}/{name}" for run in runs for name in targets(run, build, options.cuda)})))
         return 0
-    runs.sort(key=lambda run: -run.ranks)  # the ones that run alone first, then pairs
+    runs.sort(key=lambda run: -run.ranks)  # largest first
     runner = Runner(root, build, options.timeout or (1800 if options.full else 300))
     runner.environment["SKEWBENCH_TEST_FULL"] = "1" if options.full else ""
     runner.environment["SKEWBENCH_TEST_CUDA"] = options.cuda

@@ -1,16 +1,16 @@
-"""The test runner's own counting, on fake test programs (shell scripts): whatever is wrong must be counted as failed."""
+"""Tests the test runner on fake test programs (shell scripts). Every kind of problem must count as a failure."""
 
 import os
 import re
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import unittest
 from pathlib import Path
 
+from analysis.fixture import FolderTest, capture, wait_for
 from jobs import run_tests
 
 JOBS = Path(__file__).resolve().parent
@@ -24,7 +24,7 @@ def ran(number):
 
 
 def alive(pid):
-    """Killed and not yet reaped counts as dead."""
+    """Returns whether the process in a pid file is running. A zombie counts as dead."""
     try:
         return Path(f"/proc/{pid.read_text().strip()}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except FileNotFoundError:
@@ -43,10 +43,10 @@ class CountTest(unittest.TestCase):
         self.assertEqual(self.count(failed, ran(1), exit_code=1), (0, 1, 0, ""))
         self.assertEqual(self.count("no newline before" + OK.format("A.a"), ran(1)), (1, 0, 0, ""))
 
-    def test_a_crash_counts_as_failed_beside_what_passed(self):
+    def test_a_crash_counts_as_one_more_failure(self):
         self.assertEqual(self.count(OK.format("A.a"), RUN.format("A.b"), exit_code=-signal.SIGSEGV), (1, 1, 0, "killed by SIGSEGV"))
         self.assertEqual(self.count(OK.format("A.a"), exit_code=1)[:2], (1, 1))
-        self.assertEqual(self.count(OK.format("A.a"), exit_code=0)[:2], (1, 1), "an early exit(0) is no success")
+        self.assertEqual(self.count(OK.format("A.a"), exit_code=0)[:2], (1, 1), "an early exit(0) is a failure")
         self.assertEqual(self.count(OK.format("A.a"), ran(1), exit_code=3)[:2], (1, 1), "a rank that failed silently")
 
     def test_no_tests_and_lost_tests_count_as_failed(self):
@@ -62,11 +62,10 @@ class CountTest(unittest.TestCase):
         self.assertEqual((report.passed, report.failed), (0, 0))
 
 
-class ProgramTest(unittest.TestCase):
+class ProgramTest(FolderTest):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.root = Path(folder.name)
+        super().setUp()
+        self.root = self.folder
         self.build = self.root / "build"
         mpirun = self.root / "mpirun"
         mpirun.write_text("#!/bin/bash\n[ $1 = --version ] && { echo 'mpirun (Open MPI) 4.1.4'; exit; }\n"
@@ -89,9 +88,8 @@ class ProgramTest(unittest.TestCase):
         return [sys.executable, str(JOBS / "run_tests.py"), "--build", str(self.build), "--root", str(self.root), *more]
 
     def run_all(self, *more):
-        done = subprocess.run(self.command(*more), env={**os.environ, "MPIRUN": str(self.root / "mpirun")}, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60)
-        return done.returncode, done.stdout, done.stdout.splitlines()[-1]
+        code, output = capture(self.command(*more), env={**os.environ, "MPIRUN": str(self.root / "mpirun")})
+        return code, output, output.splitlines()[-1]
 
     def test_the_last_line_and_the_exit_code(self):
         self.program("kernels/a_test", "echo '| 3 tried'\necho 'nobody asked'\n" + self.passing(2))
@@ -109,7 +107,7 @@ class ProgramTest(unittest.TestCase):
         self.assertEqual((code, last), (1, "0 passed, 0 failed, 0 skipped"))
         self.assertIn("no program and no test has a name that matches 'nothing'", output)
 
-    def test_one_test_alone(self):
+    def test_single_tests_can_be_selected(self):
         self.program("kernels/a_test", 'echo "| $*"\n' + self.passing(),
                      "TEST(Sum, IsExact) {\nTEST_P(Sum,\n       OfNothing) {\nTEST(Mean, IsExact) {\n")
         self.program("kernels/b_test", self.passing(), "TEST(Other, Test) {\n")
@@ -127,12 +125,9 @@ class ProgramTest(unittest.TestCase):
         self.program("kernels/a_test", "mktemp -d > left\nkill -9 $$\n")
         self.assertEqual(self.run_all()[2], "0 passed, 1 failed, 0 skipped")
         left = Path((self.root / "left").read_text().strip())
-        deadline = time.monotonic() + 20
-        while left.exists() and time.monotonic() < deadline:
-            time.sleep(0.01)
-        self.assertFalse(left.exists())
+        wait_for(lambda: not left.exists())
 
-    def test_only_skips_is_no_success(self):
+    def test_skipping_every_test_is_a_failure(self):
         self.program("kernels/a_test", f"echo 'a.cc:1: Skipped'; echo 'no GPU'; echo; echo '{SKIP.format('A.a')}'; echo '{ran(1)}'\n")
         code, output, last = self.run_all()
         self.assertEqual((code, last), (1, "0 passed, 0 failed, 1 skipped"))
@@ -150,7 +145,7 @@ class ProgramTest(unittest.TestCase):
         self.assertEqual((code, last), (1, "0 passed, 4 failed, 0 skipped"))
         for words in ("killed by SIGSEGV", "ended before its last test", "still running after 1 s", "is not built"):
             self.assertIn(words, output)
-        self.assertFalse(alive(pid), "what the test started is gone too")
+        self.assertFalse(alive(pid), "the test's children are killed too")
         self.assertLess(time.monotonic() - begin, 30)
 
     def test_an_mpi_test_runs_at_each_number_of_ranks(self):
@@ -174,7 +169,7 @@ class ProgramTest(unittest.TestCase):
         self.program("kernels/a_cuda_test", f"[ $SKEWBENCH_CUDA_ORDER != reversed ] || exit 1\n{self.passing()}", tests="cuda_on_cpu/tests")
         self.assertEqual(self.run_all("--cuda", "on_cpu", "--only", "a_cuda")[2], "2 passed, 1 failed, 0 skipped")
 
-    def test_a_cuda_test_finds_what_it_wants_in_its_environment(self):
+    def test_a_cuda_test_gets_its_declared_environment(self):
         self.program("kernels/a_cuda_test", f'[ "$CHECKS,$OTHER" = 0,x=y ] || exit 1\n{self.passing()}',
                      "int a;\n// environment: CHECKS=0 OTHER=x=y\n// full environment: CHECKS=1\n", tests="cuda_on_cpu/tests")
         self.assertEqual(self.run_all("--cuda", "on_cpu")[2], "3 passed, 0 failed, 0 skipped")
@@ -219,45 +214,36 @@ class Absent(unittest.TestCase):
         (self.root / "analysis/b_test.py").write_text("import no_such_module\n")
         (self.root / "analysis/c_test.py").write_text("")
         code, output, last = self.run_all()
-        # c: bad, error, Broken; b: cannot be imported; a: no tests.
+        # a: bad, error, Broken; b: cannot be imported; c: no tests.
         self.assertEqual((code, last), (1, "2 passed, 5 failed, 3 skipped"), output)
         for words in ("no browser", "not today", "no printer", "no disk", "no_such_module", "has no tests", "KeyError: 'gone'"):
             self.assertIn(words, output)
 
-    def test_an_interruption_ends_what_runs(self):
+    def test_an_interruption_stops_running_tests(self):
         pid = self.root / "pid"
         self.program("kernels/hang_test", f"echo $$ > {pid}.part; mv {pid}.part {pid}; exec sleep 100\n")
         process = subprocess.Popen(self.command(), stdout=subprocess.PIPE, text=True)
-        deadline = time.monotonic() + 20
-        while not pid.exists() and time.monotonic() < deadline:
-            time.sleep(0.02)
+        wait_for(pid.exists)
         process.send_signal(signal.SIGTERM)
         output, _ = process.communicate(timeout=20)
         self.assertEqual(process.returncode, 143, output)
         self.assertFalse(alive(pid))
 
 
-class OrderTest(unittest.TestCase):
-    def test_a_run_of_all_cores_starts_in_its_turn(self):
-        with tempfile.TemporaryDirectory() as folder:
-            log = Path(folder) / "log"
-            log.touch()
-            runner = run_tests.Runner(Path(folder), Path(folder), 20)
-            runner.cores = runner.free = 2
+class OrderTest(FolderTest):
+    def test_a_run_that_needs_all_cores_is_not_overtaken(self):
+        log = self.folder / "log"
+        log.touch()
+        runner = run_tests.Runner(self.folder, self.folder, 20)
+        runner.cores = runner.free = 2
 
-            def start(name, ranks, seconds):
-                run = run_tests.Run(name, ["sh", "-c", f"echo {name} >> {log}; sleep {seconds}"], ranks)
-                thread = threading.Thread(target=runner.execute, args=(run,))
-                thread.start()
-                while not (run in runner.waiting or name in log.read_text()):
-                    time.sleep(0.01)
-                return thread
+        def start(name, ranks, seconds):
+            run = run_tests.Run(name, ["sh", "-c", f"echo {name} >> {log}; sleep {seconds}"], ranks)
+            thread = threading.Thread(target=runner.execute, args=(run,))
+            thread.start()
+            wait_for(lambda: run in runner.waiting or name in log.read_text())
+            return thread
 
-            threads = [start("long", 1, 0.5), start("large", 2, 0), start("small", 1, 0)]
-            for thread in threads:
-                thread.join()
-            self.assertEqual(log.read_text().split(), ["long", "large", "small"])
-
-
-if __name__ == "__main__":
-    unittest.main()
+        for thread in [start("long", 1, 0.5), start("large", 2, 0), start("small", 1, 0)]:
+            thread.join()
+        self.assertEqual(log.read_text().split(), ["long", "large", "small"])

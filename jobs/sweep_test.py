@@ -1,4 +1,4 @@
-"""The sweep runner against a fake driver and a fake mpirun (shell scripts): resume, failure, interruption, bad files."""
+"""Tests the sweep runner against a fake driver and a fake mpirun (shell scripts): resume, failure, interruption, bad files."""
 
 import json
 import os
@@ -7,18 +7,16 @@ import resource
 import signal
 import subprocess
 import sys
-import tempfile
-import time
-import unittest
 import zlib
 from pathlib import Path
 
 from analysis.example_results import write_example
+from analysis.fixture import FolderTest, capture, wait_for
 
 JOBS = Path(__file__).resolve().parent
 
-# Options lr, workers, skew, epochs, seed, trajectory. The skew says what happens: fail, hang, crash, silent (no file), wait (for "go").
-# --show-configs names cases as the driver does, and what is in the file "built" as the build; each start is noted in "starts".
+# Options: lr, workers, skew, epochs, seed, trajectory. The skew selects the behaviour: fail, hang, crash, silent (no file), wait (for
+# the file "go"). --show-configs names cases like the real driver and reads the build hash from "built". Starts are logged in "starts".
 TRAIN = r"""#!/bin/bash
 here=$(dirname "$0")
 read_options() {
@@ -65,7 +63,7 @@ esac
 "$PYTHON" "$here/finish.py" "$out" $workers $skew $lr "$(cat "$here/built")" $seed "$variant"
 """
 
-# The best learning rate is the default, each factor of 2 beside it costs 5 points, and above 0.3 a run diverges.
+# The best learning rate is the default, each factor of 2 away from it costs 5 points, and above 0.3 a run diverges.
 FINISH = """
 import math, sys, tempfile, os
 from analysis.example_results import write_example
@@ -92,11 +90,10 @@ def stem(skew):
     return f"{skew}-{zlib.crc32(f'train:fashion_mnist/lenet/group/ring/n16/{skew}/d_psgd/seed1'.encode()):08x}"
 
 
-class FakeDriver(unittest.TestCase):
+class FakeDriver(FolderTest):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.root = Path(folder.name)
+        super().setUp()
+        self.root = self.folder
         self.bin = self.root / "build/bin"
         self.bin.mkdir(parents=True)
         for name, text in (("train", TRAIN), ("mpirun", MPIRUN), ("finish.py", FINISH), ("built", "first")):
@@ -116,10 +113,25 @@ class FakeDriver(unittest.TestCase):
     def environment(self):
         return {**os.environ, "MPIRUN": str(self.bin / "mpirun"), "PYTHON": sys.executable, "PYTHONPATH": str(JOBS.parent)}
 
-    def sweep(self, verb, *more, **how):
-        done = subprocess.run(self.command(verb, *more), env=self.environment, timeout=60, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **how)
-        return done.returncode, done.stdout
+    def sweep(self, verb, *more, program="sweep.py", **how):
+        return capture(self.command(verb, *more, program=program), env=self.environment, **how)
+
+    def start(self, command, until):
+        """Starts a command in the background and waits until the driver has created the file `until`."""
+        process = subprocess.Popen(command, env=self.environment, text=True, start_new_session=True, stdout=subprocess.PIPE,
+                                   stderr=subprocess.STDOUT)
+        wait_for((self.bin / until).exists)
+        return process
+
+    def interrupt(self, command, number):
+        """Signals a command while its driver hangs, checks how it exits and returns its output. Later drivers do not hang."""
+        process = self.start(command, "hangs")
+        process.send_signal(number)
+        output, _ = process.communicate(timeout=30)
+        self.assertEqual(process.returncode, 42 if number == signal.SIGUSR1 else 128 + number, output)
+        self.assertIn(f"interrupted by {number.name}; run the same command to resume", output)
+        (self.bin / "train").write_text(TRAIN.replace("  hang) ", "  never) "))
+        return output
 
     def starts(self):
         path = self.bin / "starts"
@@ -127,7 +139,7 @@ class FakeDriver(unittest.TestCase):
 
 
 class AxesTest(FakeDriver):
-    """Ranks, nodes and MPI settings: no part of the case, and yet every combination has its result."""
+    """Ranks, nodes and MPI settings are not in the case string, but each combination has its own result."""
 
     FILE = """
         [mpi.shared]
@@ -160,7 +172,7 @@ class AxesTest(FakeDriver):
         self.write(self.FILE.replace("[1, 2]", "[1, 2, 3]") % (self.root / "build-other"))
         self.assertIn("trial: 4 COMPLETE, 2 MISSING", self.sweep("status")[1])
 
-    def test_a_setting_has_its_program_and_every_rank_its_variables(self):
+    def test_an_mpi_setting_selects_the_build_and_environment(self):
         lines = self.sweep("run", "--dry-run", "--only", "ranks=2")[1].splitlines()
         self.assertRegex(lines[0], r"^\S*mpirun -np 2 [-\w ]+ \S*build/bin/train --variant ranks=2,mpi=shared --out ")
         self.assertRegex(lines[1], r"^\S*mpirun -np 2 [-\w ]+ env OMPI_MCA_btl=self,tcp UCX_TLS=tcp \S*build-other/bin/train --variant "
@@ -170,11 +182,11 @@ class AxesTest(FakeDriver):
         self.write("[[grid]]\nranks = 2\nnodes = [1, 2]\n")
         code, output = self.sweep("run")
         self.assertEqual(code, 0, output)
-        self.assertIn("1 cases are for several nodes, which this host is not: make slurm", output)
+        self.assertIn("1 cases need several nodes; run them with make slurm", output)
         self.assertIn("1 MISSING, 1 PASSED", output)
 
-    def test_what_cannot_be_started_is_refused(self):
-        for text, sentence in [("ranks = [1, 17]", "'ranks' must be from 1 to 16 where there are 16 workers, not 17"),
+    def test_invalid_launch_settings_are_rejected(self):
+        for text, sentence in [("ranks = [1, 17]", "'ranks' must be from 1 to 16 for 16 workers, not 17"),
                                ('ranks = "two"', "not two"),
                                ("ranks = 2\nnodes = 3", "'nodes' must be from 1 to 2"), ('mpi = "tpc"', "'tpc'; did you mean 'tcp'")]:
             self.write(f'[mpi.tcp]\n[[grid]]\n{text}\n')
@@ -193,7 +205,7 @@ class SweepTest(FakeDriver):
                          ["iid 0.1", "iid 0.2", "label 0.1", "label 0.2"])
         self.assertIn("merged 1 repeated", output)
 
-    def test_finished_cases_are_skipped_and_one_more_runs_alone(self):
+    def test_finished_cases_are_skipped(self):
         self.write('[[grid]]\nskew = ["iid", "label"]\n')
         code, output = self.sweep("run")
         self.assertEqual(code, 0, output)
@@ -214,7 +226,7 @@ class SweepTest(FakeDriver):
         self.assertRegex(output, r"\[1/2\] PASSED .* 85\.0 %  iid\n\[2/2\] PASSED")
         self.assertLessEqual(max(map(len, output.splitlines())), 80)
 
-    def test_a_failed_case_stays_visible_and_stops_nothing(self):
+    def test_a_failed_case_is_reported_and_the_others_run(self):
         self.write('[[grid]]\nskew = ["fail", "crash", "silent", "diverge", "iid"]\n')
         code, output = self.sweep("run")
         self.assertEqual(code, 1, output)
@@ -230,48 +242,29 @@ class SweepTest(FakeDriver):
         self.sweep("run")
         self.assertEqual(self.starts()[5:], ["fail", "crash", "silent"], "failed cases run again, finished ones do not")
 
-    def test_a_case_over_its_time_is_killed_and_fails(self):
+    def test_a_case_is_killed_at_the_time_limit(self):
         self.write('[[grid]]\nskew = ["hang", "iid"]\n')
         code, output = self.sweep("run", "--timeout", "4")
         self.assertEqual(code, 1, output)
         self.assertIn("still running after 4 s", output)
         self.assertIn("1 FAILED, 1 PASSED", output)
 
-    def start(self, until):
-        """A run in the background, when the driver has made the file `until`."""
-        process = subprocess.Popen(self.command("run"), env=self.environment, text=True, start_new_session=True,
-                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        deadline = time.monotonic() + 30
-        while not (self.bin / until).exists() and time.monotonic() < deadline:
-            time.sleep(0.02)
-        return process
-
-    def interrupt(self, number):
-        self.write('[[grid]]\nskew = ["iid", "hang", "label"]\n')
-        process = self.start("hangs")
-        process.send_signal(number)
-        output, _ = process.communicate(timeout=30)
-        return process.returncode, output
-
-    def test_an_interruption_ends_the_child_and_the_same_command_continues(self):
+    def test_an_interrupted_sweep_stops_its_driver_and_resumes(self):
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1):
             with self.subTest(number=number):
                 self.setUp()
-                code, output = self.interrupt(number)
-                self.assertEqual(code, 42 if number == signal.SIGUSR1 else 128 + number, output)
+                self.write('[[grid]]\nskew = ["iid", "hang", "label"]\n')
+                output = self.interrupt(self.command("run"), number)
                 self.assertIn("1 MISSING, 1 INTERRUPTED, 1 PASSED", output)
-                self.assertIn("the same command continues", output)
-                self.assertEqual((self.bin / "stopped").read_text(), "saved\n", "the child was told to save its state and end")
+                self.assertEqual((self.bin / "stopped").read_text(), "saved\n", "the driver was asked for a checkpoint")
                 self.assertIn("INTERRUPTED  train:", self.sweep("status")[1])
-                text = (self.bin / "train").read_text().replace("  hang) ", "  never) ")
-                (self.bin / "train").write_text(text)
                 code, output = self.sweep("run")
                 self.assertEqual(code, 0, output)
                 self.assertEqual(self.starts(), ["iid", "hang", "hang", "label"])
 
     def test_two_runs_of_a_sweep_share_its_cases(self):
         self.write('[[grid]]\nskew = ["wait", "iid"]\n')
-        first = self.start("waits")
+        first = self.start(self.command("run"), "waits")
         code, output = self.sweep("run")
         self.assertEqual(code, 0, output)
         self.assertRegex(output, r"RUNNING: train:.*/wait/.*\n  process \d+ on ")
@@ -282,7 +275,7 @@ class SweepTest(FakeDriver):
         self.assertIn("2 PASSED", output)
         self.assertEqual(self.starts(), ["wait", "iid"])
 
-    def test_results_of_another_build_are_marked_and_run_again_when_asked(self):
+    def test_outdated_results_are_marked_and_rerun_on_request(self):
         self.write('[[grid]]\nskew = ["iid", "label"]\n')
         self.sweep("run")
         (self.bin / "built").write_text("second")
@@ -300,20 +293,20 @@ class SweepTest(FakeDriver):
         self.assertIn("2 PASSED", self.sweep("run", "--again", "all")[1])
         self.assertEqual(self.starts(), ["iid", "label", "label", "iid"])
 
-    def test_what_cannot_be_written_costs_its_case_alone(self):
+    def test_a_write_error_fails_only_its_own_case(self):
         self.write('[[grid]]\nskew = ["iid", "label", "third"]\n')
         logs = [self.results / f"trial/{stem(skew)}.log" for skew in ("iid", "label")]
         logs[0].mkdir(parents=True)
-        logs[1].write_bytes(bytes(1 << 20))  # and no file may be larger: this one is full
+        logs[1].write_bytes(bytes(1 << 20))  # already at the file size limit set below
         code, output = self.sweep("run", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20)))
         self.assertEqual(code, 1, output)
         self.assertRegex(output, r"1 FAILED, 2 PASSED in .*\nFAILED: train:.*/iid/.*\n  .*iid-\w{8}\.log: Is a directory\n$")
         logs[0].rmdir()
-        with open("/dev/full", "w") as full:  # where the words of the sweep go
+        with open("/dev/full", "w") as full:  # the sweep's standard output
             self.assertEqual(subprocess.run(self.command("run"), env=self.environment, stdout=full, timeout=60).returncode, 0)
         self.assertIn("3 COMPLETE", self.sweep("status")[1])
 
-    def test_bad_sweep_files_are_refused_by_name_before_anything_runs(self):
+    def test_invalid_sweep_files_are_rejected_before_anything_runs(self):
         grid = '[[grid]]\nskew = "iid"\n'
         head = 'name = "trial"\nreason = "r"\n'
         cases = [
@@ -331,7 +324,7 @@ class SweepTest(FakeDriver):
             ("", "needs 'name'"),
             ('name = "\udcff"\n' + grid, "not valid TOML: .*utf-8"),
             ('name = "trial"\n' + grid, "needs 'reason'"),
-            ('name = "../x"\nreason = "r"\n' + grid, "cannot be a folder's name"),
+            ('name = "../x"\nreason = "r"\n' + grid, "is not a valid folder name"),
             ("name = trial\n", "not valid TOML"),
         ]
         for text, sentence in cases:
@@ -343,7 +336,7 @@ class SweepTest(FakeDriver):
                 self.assertEqual(len(output.splitlines()), 1, output)
         self.assertEqual(self.starts(), [])
 
-    def test_a_foreign_file_in_the_place_of_a_result_is_an_error_and_stays(self):
+    def test_a_foreign_file_is_reported_and_not_overwritten(self):
         self.write('[[grid]]\nskew = "iid"\n')
         self.sweep("run")
         result = next((self.results / "trial").glob("*.h5"))
@@ -367,11 +360,10 @@ class SweepTest(FakeDriver):
 
     def test_a_launcher_that_is_missing_is_named(self):
         self.write('[[grid]]\nskew = "iid"\n')
-        done = subprocess.run(self.command("run"), env={**self.environment, "MPIRUN": "no_such_mpirun"}, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        self.assertEqual((done.returncode, done.stdout), (1, "sweep: MPIRUN=no_such_mpirun is not a command\n"))
+        self.assertEqual(capture(self.command("run"), env={**self.environment, "MPIRUN": "no_such_mpirun"}),
+                         (1, "sweep: MPIRUN=no_such_mpirun is not a command\n"))
 
-    def test_a_terminal_of_80_columns_gets_a_table_in_place_and_a_line_that_never_wraps(self):
+    def test_terminal_output_is_redrawn_in_place_within_80_columns(self):
         self.write('[[grid]]\nskew = ["iid", "hang"]\n')
         code = ("import os, pty, sys\nos.environ.update(COLUMNS='80', LINES='24')\n"
                 "sys.exit(os.waitstatus_to_exitcode(pty.spawn(%s)))" % json.dumps(self.command("run", "--timeout", "1")))
@@ -383,7 +375,3 @@ class SweepTest(FakeDriver):
         self.assertEqual(done.returncode, 1)
         table = r"Accuracy[^\n]*\r\n\r\nalgorithm[^\n]*\r\nd_psgd +85\.0 +%s\r\n- only a sample[^\n]*2 of 16\r\n"
         self.assertRegex(done.stdout.decode(), table % "missing" + r"(.|\n)*\x1b\[5A\x1b\[J" + table % "failed")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,9 +1,8 @@
-"""The choice of learning rates: the search on curves with a known best, and the program against the fake driver of sweep_test.py."""
+"""Tests the learning-rate search on curves with a known optimum, and tune.py against the fake driver of sweep_test.py."""
 
 import math
 import re
 import signal
-import subprocess
 import unittest
 
 from analysis import sweep_file
@@ -15,7 +14,7 @@ TUNE = '[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n'
 
 class SearchTest(unittest.TestCase):
     def search(self, curve, start):
-        """(the place found, the places tried)"""
+        """Returns the best index and the set of indices tried."""
         tried = []
 
         def score(place):
@@ -24,35 +23,33 @@ class SearchTest(unittest.TestCase):
 
         return tune.search(score, start), set(tried)
 
-    def test_every_curve_with_one_summit_gives_its_best_from_anywhere(self):
+    def test_a_single_peak_is_found_from_any_start(self):
         for summit in range(-3, 9):
-            for cliff in (summit + 1, summit + 2, 100):  # from there on runs diverge
+            for cliff in (summit + 1, summit + 2, 100):  # runs diverge from this index on
                 for start in range(-2, 8):
                     best, tried = self.search(lambda place: -math.inf if place >= cliff else -abs(place - summit - 0.1), start)
                     self.assertEqual(best, summit)
                     self.assertLessEqual(len(tried), abs(start - summit) + 4)
 
-    def test_a_second_summit_at_unstable_rates_is_left(self):
+    def test_a_second_peak_at_unstable_rates_is_avoided(self):
         accuracy = {0: 60, 1: 66, 2: 72, 3: 68, 4: 66, 5: 43.5, 6: 43.7, 7: 45.8, 8: 46.3, 9: 35}  # relaysgd_grad with momentum
         for start in range(10):
             self.assertEqual(self.search(lambda place: accuracy.get(place, 0), start)[0], 2)
 
-    def test_of_equal_rates_the_smaller_one(self):
+    def test_ties_go_to_the_smaller_rate(self):
         self.assertEqual(self.search(lambda place: -max(abs(place - 3), 1), 4)[0], 2)
 
-    def test_a_case_that_learns_at_no_rate_ends_the_search(self):
+    def test_a_flat_curve_is_an_error(self):
         with self.assertRaisesRegex(sweep_file.SweepError, "no learning rate"):
             self.search(lambda place: 10, 0)
 
-    def test_the_grid_goes_on_at_both_ends(self):
+    def test_the_grid_extends_at_both_ends(self):
         self.assertEqual([tune.rate_at([0.1, 0.2, 0.6], place) for place in (-2, -1, 0, 2, 3, 4)], [0.025, 0.05, 0.1, 0.6, 1.8, 5.4])
 
 
 class TuneTest(FakeDriver):
-    def tune(self, *more):
-        done = subprocess.run(self.command("", *more, program="tune.py"), env=self.environment, timeout=60, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        return done.returncode, done.stdout
+    def tune(self):
+        return self.sweep("", program="tune.py")
 
     def rates(self):
         return sweep_file.read_toml(self.file.with_suffix(".rates.toml"))
@@ -61,7 +58,7 @@ class TuneTest(FakeDriver):
         self.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')
         code, output = self.sweep("run")
         self.assertEqual(code, 1)
-        self.assertRegex(output, "no learning rate has been chosen for skew=iid; make tune SWEEP=")
+        self.assertRegex(output, "no learning rate has been chosen for skew=iid; run make tune SWEEP=")
         code, output = self.tune()
         self.assertEqual(code, 0, output)
         self.assertIn("2 of 2 learning rates", output)
@@ -70,26 +67,20 @@ class TuneTest(FakeDriver):
         self.assertEqual(self.starts(), ["iid"] * 5 + ["label"] * 4, "the second search begins at the first one's best")
         code, output = self.sweep("run", "--dry-run")
         self.assertEqual(re.findall(r"--lr (\S+)", output), ["0.05", "0.05", "0.7"])
-        self.assertNotIn("--epochs", output, "options of [tune] are of the search alone")
+        self.assertNotIn("--epochs", output, "options of [tune] apply only to the search")
         self.assertEqual(re.findall(r"--lr (\S+)", self.sweep("run", "--dry-run", "--set", "lr=3")[1]), ["3"] * 3)
 
-    def test_what_is_there_is_not_run_again(self):
+    def test_existing_runs_are_reused(self):
         self.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\n')
-        process = subprocess.Popen(self.command("", program="tune.py"), env=self.environment, text=True, stdout=subprocess.PIPE)
-        while not (self.bin / "hangs").exists() and process.poll() is None:
-            pass
-        process.send_signal(signal.SIGINT)
-        self.assertIn("the same command continues", process.communicate(timeout=30)[0])
-        self.assertEqual(process.returncode, 128 + signal.SIGINT)
+        self.interrupt(self.command("", program="tune.py"), signal.SIGINT)
         self.assertEqual(list(self.rates()), ["skew=iid"])
-        (self.bin / "train").write_text((self.bin / "train").read_text().replace("  hang) ", "  never) "))
         self.assertEqual(self.tune()[0], 0)
         self.assertEqual(self.starts(), ["iid"] * 5 + ["hang"] * 5)
         self.file.with_suffix(".rates.toml").unlink()
         self.assertEqual(self.tune()[0], 0)
         self.assertEqual(len(self.starts()), 10, "the runs are still there")
 
-    def test_a_failed_run_costs_its_case_alone(self):
+    def test_a_failed_run_affects_only_its_own_case(self):
         self.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
         code, output = self.tune()
         self.assertEqual(code, 1)
@@ -105,7 +96,3 @@ class TuneTest(FakeDriver):
                 code, output = self.tune()
                 self.assertEqual(code, 1)
                 self.assertRegex(output, f"^tune: .*{sentence}")
-
-
-if __name__ == "__main__":
-    unittest.main()

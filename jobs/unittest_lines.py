@@ -12,7 +12,7 @@ OK, FAILED, SKIPPED = "       OK ", "  FAILED  ", "  SKIPPED "
 
 
 class LineResult(unittest.TestResult):
-    """One line a test, whatever its subtests do; a class or module whose set-up fails or skips is one line as well."""
+    """Prints one line per test, regardless of subtests. A class or module whose set-up fails or skips also gets one line."""
 
     def __init__(self):
         super().__init__()

@@ -1,4 +1,4 @@
-"""The Python programs start, and write the same files, whatever the user has set for Python, matplotlib and the locale."""
+"""The Python programs start, and write the same files, regardless of the user's settings for Python, matplotlib and the locale."""
 
 import os
 import subprocess
@@ -25,7 +25,7 @@ class UserSettingsTest(FakeDriver):
             with self.subTest(line[0].name):
                 self.python(*line, PYTHONSAFEPATH="1", PYTHONPATH=str(self.root), MPLBACKEND="unknown", **ASCII_LOCALE)
 
-    def test_a_report_has_the_same_bytes_whatever_the_user_has_set(self):
+    def test_a_report_does_not_depend_on_user_settings(self):
         for skew in ("iid", "label:100"):
             write_example(self.root / "my runs", {"workers": "2", "skew": skew, "topology": "star"}, accuracy=[[0.1, 0.1], [0.9, 0.9]])
 

@@ -1,12 +1,12 @@
-"""The kernel benchmark's command line: rows that can be run again by their names, files beside them, refusals, counts."""
+"""Tests the kernel benchmark's command line: selecting rows by name, output files, errors and instruction counts."""
 
 import json
 import os
 import subprocess
-import tempfile
 import unittest
 from pathlib import Path
 
+from analysis.fixture import FolderTest
 from jobs.gpu import cuda_build
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -19,12 +19,7 @@ def run(program, *arguments):
                           timeout=120)
 
 
-class BenchKernelsTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class BenchKernelsTest(FolderTest):
     def refused(self, *arguments, program="bin/bench_kernels"):
         done = run(program, *arguments)
         self.assertNotEqual(done.returncode, 0)
@@ -32,7 +27,7 @@ class BenchKernelsTest(unittest.TestCase):
         self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
         return done.stderr
 
-    def test_a_row_runs_again_by_its_name(self):
+    def test_a_row_can_be_selected_by_name(self):
         self.assertIn(ROW, run("bin/bench_kernels", "--list").stdout.splitlines())
         out = self.folder / "deeper" / "rows"
         done = run("bin/bench_kernels", "--only", f"^{ROW}$", "--min-time", "0.001", "--out", str(out))
@@ -59,7 +54,7 @@ class BenchKernelsTest(unittest.TestCase):
         self.assertIn("cannot be written", self.refused("--only", ROW, "--out", "/proc/none/rows"))
 
     @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
-    def test_translated_kernels_count_and_are_no_gpu(self):
+    def test_translated_kernels_give_counts_but_no_timings(self):
         counts = self.folder / "counts.json"
         done = run("cuda_on_cpu/bin/bench_kernels", "--place", "device", "--batches", "1", "--only", "relu/backward/lenet", "--counts",
                    str(counts))
@@ -75,7 +70,7 @@ class BenchKernelsTest(unittest.TestCase):
         self.assertIn("there is no GPU here", self.refused("--needs-gpu", program="cuda_on_cpu/bin/bench_kernels"))
 
     @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
-    def test_too_much_for_a_translated_kernel_is_skipped(self):
+    def test_large_rows_are_skipped_for_translated_kernels(self):
         done = run("cuda_on_cpu/bin/bench_kernels", "--place", "device", "--batches", "8", "--only", "relu/forward/lenet", "--limit", "10")
         self.assertEqual(done.returncode, 0)
         self.assertIn("too many for a translated kernel", done.stdout)

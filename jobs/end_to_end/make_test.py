@@ -6,31 +6,28 @@ import re
 import shlex
 import shutil
 import subprocess
-import tempfile
-import unittest
 from pathlib import Path
 
 import h5py
+
+from analysis.fixture import FolderTest, capture
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 PROGRAMS = [Path(path).name for path in ("bin/train", "bin/topology", "bin/partition", "bin/prepare",
                                          "bin/comm_bench", "bin/bench_kernels")]
 VERSION = re.search(r'kVersion = "(.*)"', (ROOT / "kernels/base/version.h").read_text())[1]
-OF_THE_CALLER = re.compile(r"MAKE|MFLAGS|SKEWBENCH_BUILD|(BUILD|ONLY|NVCC|DEPS|DATA|SANITIZE|UNITY|V|CI|PYTHONPATH)$")
+NOT_INHERITED = re.compile(r"MAKE|MFLAGS|SKEWBENCH_BUILD|(BUILD|ONLY|NVCC|DEPS|DATA|SANITIZE|UNITY|V|CI|PYTHONPATH)$")
 
 
-class InAFolder(unittest.TestCase):
-    def setUp(self):
-        self.folder = Path(tempfile.mkdtemp(prefix="with a blank ")).resolve()
-        self.addCleanup(shutil.rmtree, self.folder)
+class InAFolder(FolderTest):
+    prefix = "with a blank "
 
     def call(self, *command, fails=False, cwd=None, **variables):
-        environment = {name: value for name, value in os.environ.items() if not OF_THE_CALLER.match(name)} | variables
-        done = subprocess.run(command, cwd=cwd or self.folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              encoding="utf-8", errors="replace")
-        self.assertEqual(done.returncode != 0, fails, done.stdout)
-        return done.stdout
+        environment = {name: value for name, value in os.environ.items() if not NOT_INHERITED.match(name)} | variables
+        code, output = capture(command, cwd=cwd or self.folder, env=environment)
+        self.assertEqual(code != 0, fails, output)
+        return output
 
 
 class Make(InAFolder):
@@ -41,7 +38,7 @@ class Make(InAFolder):
             shutil.copytree(ROOT / name, self.folder / name, ignore=shutil.ignore_patterns("__pycache__"))
 
     def plan(self, *words):
-        return self.call("make", "-n", "NVCC=true", *words)  # any command stands for nvcc in a plan
+        return self.call("make", "-n", "NVCC=true", *words)  # a dry run accepts any command as nvcc
 
     def test_help_and_plans_write_nothing(self):
         before = set(self.folder.rglob("*"))
@@ -71,7 +68,7 @@ class Make(InAFolder):
         (self.folder / "build/campaign/train.d").write_text("$(error read)")
         self.plan("help")
 
-    def test_other_flags_compile_again(self):
+    def test_changed_flags_trigger_a_rebuild(self):
         target = "build/obj/kernels/base/processor.o"
         self.assertIn("CXX", self.call("make", target))
         self.assertNotIn("CXX", self.call("make", target, "NVCC=", "WERROR=1"))
@@ -101,7 +98,7 @@ class Make(InAFolder):
         self.assertIn("--dry-run", self.plan(*slurm, "DRY_RUN=1"))
         self.assertNotRegex(self.plan(*slurm, "DRY_RUN=0", "SANITIZE=no"), "--dry-run|sanitize")
 
-    def test_the_database_has_every_source_and_deps_below_a_blank(self):
+    def test_the_database_lists_every_source_and_quotes_paths(self):
         (self.folder / ".deps").mkdir()
         self.call("make", "compile_commands.json")
         commands = {entry["file"]: entry["command"] for entry in json.loads((self.folder / "compile_commands.json").read_text())}
@@ -112,7 +109,7 @@ class Make(InAFolder):
         (self.folder / "jobs/setup/sources.txt").write_text("# nothing to build\n")
         self.assertRegex(self.call("make", "deps", "PREFIX=libraries"), r"DEPS=.*/libraries to every make\n$")
 
-    def test_setup_says_how_to_go_on_without_root(self):
+    def test_setup_explains_how_to_proceed_without_root(self):
         compiler = self.folder / "jobs/lacks_fmt"
         compiler.write_text('#!/bin/sh\ncase "$*" in *-lfmt*) echo "cannot find -lfmt"; exit 1 ;; esac\nexec c++ "$@"\n')
         compiler.chmod(0o755)

@@ -105,7 +105,7 @@ class Ended(RunTest):
     def test_sigterm_to_one_rank_or_to_who_passes_it_on(self):
         told = self.reports(self.end(lambda _, ranks: os.kill(ranks[1], signal.SIGTERM)))
         self.assertEqual(set(told), {1} if self.launcher.kind == launch.MPICH else {0, 1, 2})
-        told = self.reports(self.end(lambda launcher, _: os.kill(launch.who_passes_on(launcher), signal.SIGTERM)))
+        told = self.reports(self.end(lambda launcher, _: os.kill(launch.termination_target(launcher), signal.SIGTERM)))
         self.assertEqual(set(told), {0, 1, 2})
 
 

@@ -1,5 +1,5 @@
-"""A site's configuration for ReFrame, to copy: `host` needs no scheduler, `cluster` stands for one.
-ReFrame takes the first system that knows the host's name."""
+"""An example site configuration for ReFrame. `host` needs no scheduler, and `cluster` uses Slurm.
+ReFrame picks the first system that matches the host name."""
 
 site_configuration = {
     "systems": [
@@ -9,12 +9,12 @@ site_configuration = {
             "partitions": [
                 {
                     "name": "cpu",
-                    "scheduler": "squeue",  # Slurm; `slurm` asks sacct instead, where the cluster keeps accounts
-                    "launcher": "mpirun",  # or srun, where it starts your MPI's ranks
+                    "scheduler": "squeue",  # Slurm; on clusters with accounting, `slurm` uses sacct instead
+                    "launcher": "mpirun",  # or srun, if it supports your MPI library
                     "access": ["--partition=cpu", "--account=my_project"],
                     "environs": ["skewbench"],
-                    "processor": {"num_cpus": 64, "num_cpus_per_core": 2},  # of a node: a rank on each core
-                    # What is expected: value, how far below, how far above, as shares; None: as far as it likes.
+                    "processor": {"num_cpus": 64, "num_cpus_per_core": 2},  # per node; the checks run one rank per core
+                    # References: (value, lower tolerance, upper tolerance). Tolerances are fractions; None means no limit.
                     "extras": {
                         "comm_bench": {"latency": (0.5, None, 0.2), "bandwidth": (8.0, -0.1, None)},
                         "bench_train": {"resnet20/group": (740, -0.05, None)},
@@ -27,7 +27,7 @@ site_configuration = {
                     "access": ["--partition=gpu", "--account=my_project"],
                     "environs": ["skewbench"],
                     "processor": {"num_cpus": 64, "num_cpus_per_core": 1},
-                    "features": ["gpu"],  # adds the kernels
+                    "features": ["gpu"],  # enables the kernel benchmark
                     "resources": [{"name": "_rfm_gpu", "options": ["--gres=gpu:{num_gpus_per_node}"]}],
                 },
             ],
@@ -39,12 +39,12 @@ site_configuration = {
                 {
                     "name": "cores",
                     "scheduler": "local",
-                    "max_jobs": 1,  # side by side they would disturb each other
+                    "max_jobs": 1,  # parallel checks would disturb each other's timings
                     "launcher": "local",  # the checks count the cores and choose mpirun themselves
                     "environs": ["skewbench"],
                 }
             ],
         },
     ],
-    "environments": [{"name": "skewbench", "modules": []}],  # with which the programs were built; `modules_system` of the system loads them
+    "environments": [{"name": "skewbench", "modules": []}],  # the modules used for the build; the system's `modules_system` loads them
 }

@@ -1,7 +1,6 @@
-"""ReFrame checks: the suite's benchmarks as a watch over a machine. README.md says how to run them, site.py is a configuration.
+"""ReFrame checks that monitor a machine with the suite's benchmarks. See README.md for usage and site.py for a configuration.
 
-Each starts a program of the folder `build`, which checks whatever it measures, prints no figure of what is wrong and then ends with
-another exit code than 0: that is the sanity.
+The benchmarks verify their own results. On a wrong result they print no timing and exit non-zero, which fails the sanity check.
 """
 
 import json
@@ -21,7 +20,7 @@ launch = import_module_from_file(str(ROOT / "jobs/launch.py"))
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):
-    """The program with the check's name."""
+    """Runs the program that has the name of the check."""
 
     build = variable(str, value=str(ROOT / "build"))
     valid_systems = ["*"]
@@ -43,28 +42,28 @@ class Benchmark(rfm.RunOnlyRegressionTest):
             self.env_vars.update({name: shlex.quote(value) for name, value in launch.environment().items() - os.environ.items()})
 
     @sanity_function
-    def is_right(self):
+    def is_correct(self):
         wrong = sn.extractall("^(?:INCORRECT|DIVERGED|MISTRUSTED|FAILED) .*", self.stdout)
         return sn.all([sn.assert_eq(wrong, []), sn.assert_found("^exit code 0$", self.stdout)])
 
     @run_before("performance")
-    def take_figures(self):
-        """Those of figures(), name: (value, unit), beside the references of the site."""
+    def set_performance_variables(self):
+        """Registers the {name: (value, unit)} of figures() together with the site's references."""
         figures, references = self.figures(), self.current_partition.extras.get(self.name, {})
         if unknown := references.keys() - figures.keys():
-            raise PerformanceError(f"a reference for {', '.join(sorted(unknown))}, but there is {', '.join(figures)}")
+            raise PerformanceError(f"unknown reference {', '.join(sorted(unknown))}; known: {', '.join(figures)}")
         self.reference = {self.current_partition.fullname: {name: (*expected, figures[name][1]) for name, expected in references.items()}}
         for name, (value, unit) in figures.items():
             self.perf_variables[name] = sn.make_performance_function(sn.defer(float(f"{value:.4g}")), unit)
 
     def rows(self):
-        """The facts about the machine, then what was measured, as --out=rows wrote it."""
+        """Returns the machine description, followed by the measurements that --out=rows wrote."""
         facts, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
         return [facts, *(row for row in rows if row["verdict"] == "PASSED")]  # others were skipped, or the check would have failed
 
 
 class WholeNodes(Benchmark):
-    """A rank on each core of `nodes` nodes."""
+    """Runs one rank per core on `nodes` nodes."""
 
     nodes = variable(int, value=1)
     exclusive_access = True
@@ -101,7 +100,7 @@ class bench_train(WholeNodes):
     def figures(self):
         printed = Path(self.stagedir, self.job.stdout).read_text()
         rows = re.findall(r"^PASSED +(\w+/\w+) \S+ +\d+ +(\d+) ", printed, re.MULTILINE)
-        return {network: (int(speed), "samples/s") for network, speed in rows}  # 1 worker a core first, then 8, which stay
+        return {network: (int(speed), "samples/s") for network, speed in rows}  # the row with 8 workers per core overrides that with 1
 
 
 @rfm.simple_test
@@ -113,4 +112,4 @@ class bench_kernels(Benchmark):
                        "--place=device", "--needs-gpu", "--out=rows"]
 
     def figures(self):
-        return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}  # a colon means something to ReFrame
+        return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}  # ReFrame reserves the colon
