@@ -1,7 +1,7 @@
-// What an algorithm sees of a run: its workers, their vectors and samples, the task, the exchange, the step.
-//
-// Vectors lie in memory(), which may be a device's: an algorithm works on them by the methods here and by the schemes, never
-// element by element. On a device these enqueue and go on; the run waits where a result is asked for.
+// The interface between an algorithm and the driver. Context provides the workers, their vectors and samples, the task and the exchange.
+// LocalStep (gradient and optimiser) and GossipAverage, at the end of this file, are the two halves of a typical step.
+// Vectors may be in device memory, so algorithms use these methods and the schemes instead of accessing elements. On a device the calls are
+// asynchronous, and block only when they return a value.
 #pragma once
 
 #include <algorithm>
@@ -30,28 +30,28 @@
 
 namespace skewbench::train {
 
-/// The hyperparameters of all algorithms, and those of the chosen one.
+/// The common hyperparameters, and the parameters of the chosen algorithm.
 struct Hyperparameters {
-  double lr = 0;  ///< before its schedule
+  double lr = 0;  ///< base learning rate, before the schedule
   double momentum = 0.9, weight_decay = 0;
-  bool is_nesterov = true;  ///< or heavy ball
-  bool is_adam = false;     ///< with `momentum` as its first beta
+  bool is_nesterov = true;  ///< false: heavy ball
+  bool is_adam = false;     ///< uses `momentum` as beta1
   int64_t batch = 32;
   bool mix_statistics = false;  ///< running statistics are exchanged like parameters
   bool freeze_statistics = false;
-  bool plain_loops = false;  ///< --kernels ref: the optimiser's reference too
+  bool plain_loops = false;  ///< --kernels ref, which includes the optimiser
   uint64_t seed = 1;
-  codec::Choice codec{};   ///< of what the algorithm sends, if it takes one
-  Parameters algorithm{};  ///< of --algorithm NAME:...
+  codec::Choice codec{};   ///< for algorithms that support compression
+  Parameters algorithm{};  ///< from --algorithm NAME:...
 };
 
-/// One flat vector a worker, declared as state by its name: v(i) is that of local worker i, zeros at first.
+/// One zero-initialised flat vector per worker, declared as named state. v(i) is the vector of local worker i.
 template <class T>
 class Vectors {
  public:
   Vectors(StateTable& state, const char* name, int64_t length, Keep keep)
       : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Location::compute, keep)) {}
-  /// Vectors that have been declared already.
+  /// Looks up vectors that are already declared.
   Vectors(StateTable& state, const std::string& name)
       : state_(&state),
         handle_(static_cast<int>(std::ranges::find(state.arrays(), name, &StateTable::Array::name) - state.arrays().begin())) {
@@ -66,7 +66,7 @@ class Vectors {
 
 template <class T>
 class Context {
-  Hyperparameters hyper_;  // up here: `x` is made of them
+  Hyperparameters hyper_;  // These come first because the initialiser of `x` uses them.
   Task<T>& task_;
   exchange::Exchange& exchange_;
   StateTable& state_;
@@ -74,8 +74,8 @@ class Context {
   const Layout& layout_;
 
  public:
-  /// Sets every local worker's vector to the task's initial one. The references must outlive the run; task, state and
-  /// exchange have their vectors in one memory.
+  /// Sets every local worker's model to the task's initial vector. The references must outlive the context. The task, the state and the
+  /// exchange must use the same memory.
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
         stepper_(memory(), layout_), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()), distance_(memory(), 1),
@@ -89,7 +89,7 @@ class Context {
       double& exchanging = meter().seconds.exchange;
       const double before = exchanging;
       exchange_.progress();
-      meter().seconds.compute -= exchanging - before;  // whose clock runs on
+      meter().seconds.compute -= exchanging - before;  // the compute timer keeps running
     });
   }
   ~Context() {
@@ -98,14 +98,14 @@ class Context {
   Context(const Context&) = delete;
   Context& operator=(const Context&) = delete;
 
-  const Vectors<T> x;  ///< the models: x(i) is the flat vector of local worker i; the layout says where each tensor lies
+  const Vectors<T> x;  ///< the models: x(i) is the flat vector of local worker i, described by layout()
 
-  /// Declares one more vector for each worker, under a name of its own. scratch: worth nothing after the step.
+  /// Declares another vector per worker under a unique name. Scratch vectors are valid only within a step.
   Vectors<T> vectors(const char* name, Keep keep = Keep::kept) { return {state_, name, layout_.size(), keep}; }
-  /// Declares one vector that all workers share, the same on every rank; zeros at first.
+  /// Declares a zero-initialised vector that all workers share. It must be the same on every rank.
   T* shared_vector(const char* name) { return state_.global<T>(state_.declare_global(name, scalar_type<T>(), layout_.size())).data(); }
 
-  /// Declares numbers that the program itself reads, the same on every rank; zeros at first.
+  /// Declares zero-initialised numbers in host memory. They must be the same on every rank.
   template <class Number>
   std::span<Number> shared_record(const char* name, int64_t length = 1) {
     return state_.global<Number>(state_.declare_global(name, scalar_type<Number>(), length, Location::host));
@@ -115,19 +115,19 @@ class Context {
   int first() const { return exchange_.placement().first(); }  ///< local workers: first() .. last() - 1
   int last() const { return exchange_.placement().last(); }
   const Hyperparameters& hyper() const { return hyper_; }
-  const Parameters& parameters() const { return hyper_.algorithm; }  ///< the algorithm's own
-  /// Changes one of them, for this step and later ones: an algorithm with a knob reads it anew in each.
+  const Parameters& parameters() const { return hyper_.algorithm; }  ///< from --algorithm NAME:...
+  /// Changes a tunable parameter from this step on.
   void set_parameter(const std::string& parameter, const std::string& value) { hyper_.algorithm.set(parameter, value); }
   const Layout& layout() const { return layout_; }
   Task<T>& task() { return task_; }
   exchange::Exchange& exchange() { return exchange_; }
   exchange::Meter& meter() { return exchange_.meter(); }
-  exchange::VirtualClock& clock() { return meter().clock; }  ///< the only time that may decide anything
+  exchange::VirtualClock& clock() { return meter().clock; }  ///< the only clock that decisions may depend on
   StateTable& state() { return state_; }
   Memory memory() const { return state_.memory(); }
   DataFeed& feed() { return feed_; }
 
-  /// The samples of so many steps, divided by the size of the training set.
+  /// Converts steps to epochs: the samples they consume, divided by the size of the training set.
   double epoch_after(int64_t steps) const {
     return static_cast<double>(steps * hyper_.batch * workers()) / static_cast<double>(feed_.dataset().train.count);
   }
@@ -135,46 +135,46 @@ class Context {
   double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
 
   int64_t step() const { return step_; }
-  double epoch() const { return epoch_; }                                    ///< passes over all samples before this step
-  double lr() const { return rates_[0]; }                                    ///< of this step; 0 in the first step of a warm-up
-  double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< what the schedule makes of the rate
-  /// lr() by that of the step before. 0 where there was none, or one of rate 0: what it left behind is worth nothing.
+  double epoch() const { return epoch_; }                                    ///< epochs completed before this step
+  double lr() const { return rates_[0]; }                                    ///< current learning rate; 0 when a warm-up starts
+  double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< the schedule's current factor
+  /// Returns lr() divided by the previous step's learning rate, or 0 if that was 0 or this is the first step.
   double change_of_lr() const { return rates_[1] > 0 ? rates_[0] / rates_[1] : 0; }
 
-  /// Elements that are exchanged: a prefix of the flat vector, without the running statistics unless they are mixed.
+  /// Returns the length of the exchanged prefix of the flat vector. It includes the running statistics only if they are mixed.
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
 
   const T* initial() const { return initial_.data(); }
-  T* gradient() { return gradient_.data(); }  ///< scratch of the rank, one vector
+  T* gradient() { return gradient_.data(); }  ///< one scratch vector per rank
 
   template <class Action>
   void for_each_worker(Action action) const {  ///< action(i) for the local workers, ascending
     for (int i = first(); i < last(); ++i) action(i);
   }
 
-  /// The worker's next `count` training samples (the batch size if 0), valid until its next draw.
+  /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
 
-  /// Draws a batch, writes the gradient at `parameters` and records the training loss.
+  /// Draws a batch, writes the gradient at `parameters` and records the training loss. For networks, see models/network.cc next.
   void train(int worker, const T* parameters, T* gradient, int64_t count = 0) {
     train_on(draw(worker, count), worker, parameters, gradient);
   }
   void train_on(const Batch& batch, int worker, const T* parameters, T* gradient) {
     const Timed timed(meter().seconds.compute);
-    task_.enqueue_gradient(parameters, batch, gradient, losses_under_way_.emplace_back(Loss{worker, step_, 0.0}).loss);
+    task_.enqueue_gradient(parameters, batch, gradient, pending_losses_.emplace_back(Loss{worker, step_, 0.0}).loss);
     clock().compute(worker, static_cast<double>(batch.count));
-    if (!memory().on_device() || losses_under_way_.size() >= kMostLossesUnderWay) settle();
+    if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
   }
 
-  /// Computed by `worker`, on samples of anybody.
+  /// Charges the work to `worker`. The samples may belong to any worker.
   double loss_and_gradient(int worker, const T* parameters, const Batch& batch, T* gradient) {
     return compute(worker, static_cast<double>(batch.count), [&] { return task_.loss_and_gradient(parameters, batch, gradient); });
   }
-  /// A third of a gradient's work.
+  /// Costs a third of a gradient on the virtual clock.
   Evaluation evaluate(int worker, const T* parameters, const Batch& batch) {
     return compute(worker, static_cast<double>(batch.count) / 3, [&] { return task_.evaluate(parameters, batch); });
   }
-  /// What else `worker` does with the task: as much work as the gradients of so many samples.
+  /// Runs any other computation of `worker`, and charges the virtual clock for the gradients of `samples` samples.
   template <class Action>
   auto compute(int worker, double samples, Action action) {
     const Timed timed(meter().seconds.compute);
@@ -184,7 +184,7 @@ class Context {
 
   void record_loss(int worker, double loss) { record_loss({worker, step_, loss}); }
 
-  /// The optimiser of the command line, at this step. For step_of(); LocalStep is what most algorithms want.
+  /// Returns the optimiser options of this step, for step_of(). Most algorithms use LocalStep instead.
   sgd::Options optimizer() const {
     sgd::Options options{.lr = lr(),
                          .momentum = hyper_.momentum,
@@ -195,12 +195,12 @@ class Context {
     return options;
   }
 
-  /// A moment of an optimiser: a flat vector, or none, which is stored or only read.
+  /// An optimiser moment: a flat vector, or null. It is read-only unless `is_stored`.
   struct Moment {
     T* values = nullptr;
     bool is_stored = true;
   };
-  /// out <- one step of an optimiser from `parameters`; with a second moment it is Adam's. See kernels/sgd/sgd.h.
+  /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
   void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
     const Timed timed(meter().seconds.compute);
     const bool is_plain = hyper_.plain_loops && !memory().on_device();
@@ -209,16 +209,17 @@ class Context {
     else stepper_.step(optimizer, parameters, gradient, first.values, out, first.is_stored, second.values, second.is_stored);
   }
 
-  /// |a - b|_2 over the parameters. Waits for a device.
-  double distance(const T* a, const T* b) {
+  /// Returns |a - b|_2 over the parameters. Synchronises with the device.
+  double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
+  double distance_squared(const T* a, const T* b, int64_t count) {
     double square = 0;
-    squared_distance::distance<T>(memory(), layout_.statistics_begin(), a, b, distance_.data());  // the gaps are zero in both
+    squared_distance::distance<T>(memory(), count, a, b, distance_.data());  // the gaps are zero in both
     memory().download(&square, distance_.data(), sizeof square);
-    return std::sqrt(square);
+    return square;
   }
 
-  /// One vector of a weighted sum. Its weight may be divided by the step's learning rate, which turns a difference of models into one
-  /// of gradients (at least 1e-8, because a warm-up starts at 0), multiplied by it, or by the weight decay: each tensor's own.
+  /// Scales a term of a weighted sum by each tensor's learning rate or weight decay. per_rate divides by the learning rate (at least 1e-8,
+  /// because a warm-up starts at 0), which turns a difference of models into a gradient.
   enum class Times { one, per_rate, rate, decay };
   struct Term {
     double weight;
@@ -228,11 +229,11 @@ class Context {
   /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
   /// given order. out may be one of the x_k.
   void combine(std::initializer_list<Term> terms, T* out) { combine(terms, out, layout_.statistics_begin()); }
-  /// The same over the first `end` elements: exchanged(), where what is summed are messages.
+  /// The same over the first `end` elements.
   void combine(std::initializer_list<Term> terms, T* out, int64_t end) {
     const auto& tensors = layout_.tensors();
     const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
-    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // a range of the same weights; in the gaps all are zero
+    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
       const Tensor& tensor = tensors[t];
       const auto is_alike = [&](const Tensor& other) {
         return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
@@ -245,43 +246,48 @@ class Context {
     }
   }
 
-  /// The same sum over all that is exchanged: running statistics too where they are mixed.
-  void combine_exchanged(std::initializer_list<Term> terms, T* out) {
-    std::vector<mix::Input<T>> inputs;
-    for (const Term& term : terms) inputs.push_back({term.x, 1, static_cast<T>(term.weight)});
-    mix::mix<T>(memory(), inputs, exchanged(), out, 1);
-  }
+  /// The same over the exchanged elements.
+  void combine_exchanged(std::initializer_list<Term> terms, T* out) { combine(terms, out, exchanged()); }
 
   void copy(const T* from, T* to) { copy(from, to, layout_.size()); }
   void copy(const T* from, T* to, int64_t count) { memory().copy(to, from, count * static_cast<int64_t>(sizeof(T))); }
+  void zero(T* vector, int64_t count) { memory().zero(vector, count * static_cast<int64_t>(sizeof(T))); }
 
-  /// Copies what is not exchanged (local running statistics) from one vector of a worker to another.
+  /// Copies the elements that are not exchanged (local running statistics) between two vectors of a worker.
   void copy_unexchanged(const T* from, T* to) { copy(from + exchanged(), to + exchanged(), layout_.size() - exchanged()); }
 
-  /// One record per local worker, ascending -> one per worker, on every rank.
+  /// Collective. Takes one record per local worker and returns the records of all workers, in worker order.
   template <class Record>
   std::vector<Record> all_gather(const std::vector<Record>& local) {
     const Timed timed(meter().seconds.exchange);
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), meter(), local);
   }
 
-  /// A number of each worker that every evaluation writes to the result file, as recorded/NAME: `of(worker)` is asked for the local
-  /// ones. For constructors: the same names in the same order on every rank.
+  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local workers only. Call
+  /// record() in a constructor, with the same names in the same order on every rank.
   struct Recorded {
-    std::string name, sentence;  ///< with its unit
+    std::string name, sentence;  ///< the description includes the unit
     std::function<double(int worker)> of;
   };
   void record(std::string name, std::string sentence, std::function<double(int)> of) {
     recorded_.push_back({std::move(name), std::move(sentence), std::move(of)});
   }
 
-  /// For an algorithm whose workers have no whole model: called before an evaluation, it puts x(i) together, uncounted.
+  /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here, without counting bytes.
   std::function<void()> complete_models = [] {};
 
-  // For the run loop.
+  // Used by the driver, not by algorithms.
+  /// Collective. Returns of(i) for all workers. Unlike all_gather(), it counts neither bytes nor time.
+  template <class Function>
+  auto collect(Function of) {
+    std::vector<decltype(of(0))> local;
+    for_each_worker([&](int i) { local.push_back(of(i)); });
+    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
+    return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
+  }
   const std::vector<Recorded>& recorded() const { return recorded_; }
   void set_step(int64_t step, double epoch, double lr) { step_ = step, epoch_ = epoch, rates_[1] = rates_[0], rates_[0] = lr; }
-  /// Where the first training loss of a local worker was not finite.
+  /// The first non-finite training loss of a local worker.
   struct Divergence {
     int64_t step;
     int worker;
@@ -290,11 +296,9 @@ class Context {
     settle();
     return diverged_;
   }
-  std::vector<double> take_losses() {  ///< [local worker], sums since the last call
+  std::vector<double> take_losses() {  ///< Collective. Returns every worker's sum of losses since the last call.
     settle();
-    std::vector<double> sums;
-    for_each_worker([&](int i) { sums.push_back(std::exchange(state_.worker<double>(loss_sum_, i)[0], 0.0)); });
-    return sums;
+    return collect([&](int i) { return std::exchange(state_.worker<double>(loss_sum_, i)[0], 0.0); });
   }
 
  private:
@@ -318,12 +322,12 @@ class Context {
     if (!std::isfinite(of.loss) && !diverged_) diverged_ = {of.step, of.worker};
   }
 
-  /// Records the losses that a device was still at.
+  /// Waits for the device and records the pending losses.
   void settle() {
     const Timed timed(meter().seconds.compute);
     task_.settle();
-    for (const Loss& loss : losses_under_way_) record_loss(loss);
-    losses_under_way_.clear();
+    for (const Loss& loss : pending_losses_) record_loss(loss);
+    pending_losses_.clear();
   }
 
   double weight_of(const Term& term, const Tensor& tensor) const {
@@ -336,20 +340,20 @@ class Context {
     }
   }
 
-  static constexpr std::size_t kMostLossesUnderWay = 1024;
+  static constexpr std::size_t kMaxPendingLosses = 1024;
   sgd::Stepper<T> stepper_;
   Buffer<T> initial_, gradient_;
   Buffer<double> distance_;
-  std::deque<Loss> losses_under_way_;  // a deque, for the losses must stay where they are
+  std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
   int loss_sum_;
-  double* const rates_;  // of this step and the one before
+  double* const rates_;  // learning rates of this step and the previous one
   int64_t step_ = 0;
   double epoch_ = 0;
   std::optional<Divergence> diverged_;
   std::vector<Recorded> recorded_;
 };
 
-/// A worker's own step of the run's optimiser: h_i = x_i - lr d_i, with moments of its own that stay local, or none.
+/// A worker's local optimiser step, h_i = x_i - lr d_i. Its moments, if any, are never exchanged.
 ///   d_i = g_i + beta m_i       --momentum-kind nesterov, m_i <- beta m_i + g_i
 ///   d_i = m_i                  --momentum-kind heavy_ball
 ///   d_i = Adam's               --optimizer adam
@@ -362,19 +366,19 @@ class LocalStep {
     if (ctx.hyper().is_adam) second_moment_ = ctx.vectors("second_moment");
   }
 
-  /// out <- the step from x_i on the worker's next batch. `keep_momentum`: moments are used and stay as they were.
+  /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated.
   void take(int worker, T* out, bool keep_momentum = false) {
     ctx_.train(worker, ctx_.x(worker), ctx_.gradient());
     update(worker, ctx_.gradient(), out, keep_momentum);
   }
 
-  /// The same with a gradient from elsewhere. out may be x_i.
+  /// The same with a given gradient. out may be x_i.
   void update(int worker, const T* gradient, T* out, bool keep_momentum = false) {
     ctx_.step_of(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
                  {second_moment(worker), !keep_momentum});
   }
 
-  /// out <- the step from `from`, another point than x_i, with a gradient that has its weight decay already.
+  /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay.
   void update_from(int worker, const T* from, const T* gradient, T* out) {
     sgd::Options optimizer = ctx_.optimizer();
     optimizer.weight_decay = 0;
@@ -389,11 +393,11 @@ class LocalStep {
   std::optional<Vectors<T>> momentum_, second_moment_;
 };
 
-/// gossip.average(prepare, {{half, ctx.x}}): prepare(i) writes half(i); then x_i <- sum_j w_ij half_j over i and its in-neighbours. Any
-/// number of vectors travel in one round. What is not exchanged (local running statistics) comes along from the source.
+/// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i), then sets x_i <- sum_j w_ij half_j over i and its
+/// in-neighbours (comm/gossip/gossip.cc). A round can carry several vectors. Local running statistics are copied from the source.
 template <class T>
 struct GossipAverage : gossip::Gossip<T> {
-  /// Weights other than the topology's are as its graphs.
+  /// `weights` overrides the topology's mixing weights, with one matrix per graph.
   explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
       : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {}
 };

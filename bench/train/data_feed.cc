@@ -10,13 +10,13 @@ DataFeed::DataFeed(const partitions::Dataset& dataset, const partitions::Partiti
                    const partitions::Augmentation& augmentation, bool task_changes_images, partitions::FeatureSkew features)
     : dataset_(dataset), state_(state), place_(state.declare_worker("data_feed.place", ScalarType::i64, 2, Location::host)), seed_(seed),
       augmentation_(augmentation), task_changes_images_(task_changes_images), features_(std::move(features)) {
-  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});  // refuses now what no batch can have
+  partitions::draw_changes(dataset.shape, dataset.larger, augmentation, seed, state.first(), {}, {});  // rejects invalid options early
   if (const auto& dims = dataset.shape.dims; dims.size() == 3) {
     images_ = {dims[0], dims[1], dims[2] * partitions::element_bytes(dataset.shape.type)};
     const auto& from = dataset.train_shape().dims;
     if (augmentation.resized_crop || !dataset.larger.empty()) images_.from_h = from[0], images_.from_w = from[1];
   }
-  for (const auto& share : partition) share_sizes_.push_back(std::ssize(share));
+  for (const auto& share : partition) shard_sizes_.push_back(std::ssize(share));
   for (int worker = state.first(); worker < state.last(); ++worker)
     feeds_.push_back({{}, partitions::Sampler(partition[static_cast<std::size_t>(worker)], seed, worker)});
 }
@@ -50,9 +50,9 @@ const Batch& DataFeed::batch_of(int worker, std::span<const int64_t> numbers) {
   indices_.clear();
   passes_.assign(numbers.size(), 0);
   for (const int64_t number : numbers) indices_.push_back(sampler.sample(number));
-  copy_samples(worker, apart_);
-  change(worker, {}, false, apart_);
-  return batch_apart_ = {std::ssize(numbers), apart_.samples.data(), apart_.labels.data()};
+  copy_samples(worker, indexed_);
+  change(worker, {}, false, indexed_);
+  return indexed_batch_ = {std::ssize(numbers), indexed_.samples.data(), indexed_.labels.data()};
 }
 
 void DataFeed::copy_samples(int worker, Copies& to) {
@@ -75,7 +75,7 @@ int64_t DataFeed::samples_drawn() const {
 
 int64_t DataFeed::samples_drawn(int worker) const {
   const std::span<const int64_t> place = state_.worker<int64_t>(place_, worker);
-  return place[0] * share_size(worker) + place[1];
+  return place[0] * shard_size(worker) + place[1];
 }
 
 std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& how, bool is_left_to_task, Copies& of) {
@@ -102,19 +102,15 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
 }
 
 partitions::Augmentation parse_augmentation(const std::string& text) {
-  partitions::Augmentation augmentation;
-  if (text == "none") return augmentation;
+  if (text == "none") return {};
+  if (text == "mirror") return {.mirror = true};
   if (text == "resized_crop") return {.mirror = true, .resized_crop = true};
-  std::string rest = text;
-  if (rest == "mirror" || rest.starts_with("mirror+")) {
-    augmentation.mirror = true;
-    rest = rest == "mirror" ? "" : rest.substr(7);
-    if (rest.empty() && text == "mirror") return augmentation;
-  }
-  REQUIRE(rest.starts_with("crop:"), "--augment is none, mirror, crop:PAD, mirror+crop:PAD or resized_crop, not '{}'", text);
-  augmentation.crop_pad = parse_integer(rest.substr(5), "the padding of --augment");
-  REQUIRE(augmentation.crop_pad > 0, "the padding of --augment must be positive, not {}", augmentation.crop_pad);
-  return augmentation;
+  const auto [name, argument, has_argument] = split_argument(text);
+  REQUIRE(has_argument && (name == "crop" || name == "mirror+crop"),
+          "--augment must be none, mirror, crop:PAD, mirror+crop:PAD or resized_crop, not '{}'", text);
+  const int64_t padding = parse_integer(argument, "the padding of --augment");
+  REQUIRE(padding > 0, "the padding of --augment must be positive, not {}", padding);
+  return {.mirror = name != "crop", .crop_pad = padding};
 }
 
 }  // namespace skewbench::train

@@ -19,27 +19,26 @@ namespace skewbench::train {
 
 class DataFeed {
  public:
-  /// For the workers of `state`, where it declares how far each of them has come. Data set and state must outlive the feed.
-  /// Where the task changes images itself, a batch has them as they are, and what is to be done to them. `features`: of --skew.
+  /// Serves the workers of `state` and stores their positions there. The dataset and state must outlive the feed. With
+  /// `task_changes_images`, batches hold the original images and the augmentation to apply. `features` comes from --skew.
   DataFeed(const partitions::Dataset& dataset, const partitions::Partition& partition, StateTable& state, uint64_t seed,
            const partitions::Augmentation& augmentation, bool task_changes_images = false, partitions::FeatureSkew features = {});
 
-  /// The worker's next `count` samples; a share that runs out is reshuffled. Valid until the worker's next draw.
+  /// Returns the worker's next `count` samples, valid until its next draw. An exhausted shard is reshuffled.
   const Batch& draw(int worker, int64_t count);
 
-  /// From now on samples arrive as streams, and draw() waits for them on the clock. Rates and clock must outlive the feed.
+  /// Enables streaming: draw() then waits for samples on the virtual clock. The rates and clock must outlive the feed.
   void arrive_as_streams(const SpreadValues& rates, exchange::VirtualClock& clock) { streams_.emplace(rates, clock, state_); }
-  Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null: all samples have always been there
+  Streams* streams() { return streams_ ? &*streams_ : nullptr; }  ///< null without streaming
 
-  /// The worker's samples of these numbers in its share, each below share_size(worker), as they are: its order of samples and its next
-  /// batch do not notice. Valid until the next call for any worker.
+  /// Returns unaugmented samples by their index in the worker's shard, without affecting draw(). Valid until the next call.
   const Batch& batch_of(int worker, std::span<const int64_t> numbers);
-  int64_t share_size(int worker) const { return share_sizes_[static_cast<std::size_t>(worker)]; }  ///< of any rank's worker
+  int64_t shard_size(int worker) const { return shard_sizes_[static_cast<std::size_t>(worker)]; }  ///< also for remote workers
 
   /// Samples drawn so far by this rank's workers.
   int64_t samples_drawn() const;
   int64_t samples_drawn(int worker) const;
-  /// Whether a sample may come in another way than the training set has it.
+  /// Returns whether drawn samples can differ from those in the training set.
   bool changes_samples() const { return augmentation_.any() || !dataset_.larger.empty() || features_.any(); }
   const partitions::Dataset& dataset() const { return dataset_; }
 
@@ -54,8 +53,8 @@ class DataFeed {
     std::vector<augment::Change> changes{};
     Batch batch{};
   };
-  void copy_samples(int worker, Copies& to);  ///< those that indices_ names, as the worker has them
-  /// Of the samples that indices_ and passes_ name; none left over for the task if it does not make them.
+  void copy_samples(int worker, Copies& to);  ///< gathers indices_ and applies the worker's feature skew
+  /// Draws the augmentation for indices_ and passes_. Returns it if `is_left_to_task`, and applies it otherwise.
   std::vector<augment::Change> change(int worker, const partitions::Augmentation& how, bool is_left_to_task, Copies& samples);
 
   const partitions::Dataset& dataset_;
@@ -68,13 +67,13 @@ class DataFeed {
   augment::Problem images_{};
   std::optional<Streams> streams_;
   std::vector<Feed> feeds_;
-  std::vector<int64_t> share_sizes_, indices_, passes_;
+  std::vector<int64_t> shard_sizes_, indices_, passes_;
   AlignedVector<std::byte> stretched_;
-  Copies apart_;  // of batch_of()
-  Batch batch_apart_;
+  Copies indexed_;  // for batch_of()
+  Batch indexed_batch_;
 };
 
-/// "none", "mirror", "crop:PAD", "mirror+crop:PAD", "resized_crop", which mirrors, too.
+/// Parses "none", "mirror", "crop:PAD", "mirror+crop:PAD" or "resized_crop" (which also mirrors).
 partitions::Augmentation parse_augmentation(const std::string& text);
 
 }  // namespace skewbench::train

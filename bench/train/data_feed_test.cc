@@ -1,4 +1,4 @@
-// The data feed: whole passes over a share, reshuffled each time, the same bytes whichever rank hosts a worker.
+// Tests the data feed: complete, reshuffled passes over a shard, and the same bytes on any rank.
 #include "bench/train/data_feed.h"
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ constexpr uint64_t kSeed = 3;
 struct Data {
   partitions::Dataset dataset = partitions::load_dataset("synthetic:6x5x2,3,103,9", "", kSeed);
   partitions::Partition partition = partitions::make_partition("dirichlet:0.3", dataset.train.labels, 3, kWorkers, kSeed);
-  std::deque<StateTable> states{};  // a feed refers to its own
+  std::deque<StateTable> states{};  // one per feed
   DataFeed feed(int first, int last, const partitions::Augmentation& augmentation = {}, uint64_t seed = kSeed) {
     return {dataset, partition, states.emplace_back(first, last), seed, augmentation};
   }
@@ -28,7 +28,7 @@ struct Data {
 
 std::string sample_of(const Data& data, const std::byte* first) { return {reinterpret_cast<const char*>(first), data.sample_bytes()}; }
 
-/// A batch as one string of bytes: samples, labels, and the name of what a task draws for it.
+/// Serialises a batch: samples, labels, and the key of the task's random numbers.
 std::string bytes_of(const Batch& batch, std::size_t sample_bytes) {
   const auto count = static_cast<std::size_t>(batch.count);
   std::string bytes(reinterpret_cast<const char*>(batch.samples), count * sample_bytes);
@@ -36,39 +36,39 @@ std::string bytes_of(const Batch& batch, std::size_t sample_bytes) {
       .append(fmt::format(" {} {}", batch.worker, batch.before));
 }
 
-TEST(DataFeed, EachPassHoldsTheShareOnceInAnotherOrder) {
+TEST(DataFeed, EachPassIsADifferentPermutationOfTheShard) {
   Data data;
   DataFeed feed = data.feed(0, kWorkers);
-  const auto& share = data.partition[2];
-  std::map<std::string, int> in_share;  // synthetic images differ from each other
-  for (const int64_t i : share) ++in_share[sample_of(data, data.dataset.train.sample(i, data.dataset.shape))];
-  ASSERT_EQ(in_share.size(), share.size());
+  const auto& shard = data.partition[2];
+  std::map<std::string, int> in_shard;  // synthetic images differ from each other
+  for (const int64_t i : shard) ++in_shard[sample_of(data, data.dataset.train.sample(i, data.dataset.shape))];
+  ASSERT_EQ(in_shard.size(), shard.size());
   std::vector<std::string> order[3];
   for (auto& pass : order)
-    while (pass.size() < share.size()) pass.push_back(sample_of(data, feed.draw(2, 1).samples));
+    while (pass.size() < shard.size()) pass.push_back(sample_of(data, feed.draw(2, 1).samples));
   for (const auto& pass : order) {
     std::map<std::string, int> seen;
     for (const std::string& sample : pass) ++seen[sample];
-    EXPECT_EQ(seen, in_share);
+    EXPECT_EQ(seen, in_shard);
   }
   EXPECT_NE(order[0], order[1]);
   EXPECT_NE(order[1], order[2]);
 }
 
-TEST(DataFeed, ABatchGoesOnWithTheNextPass) {
+TEST(DataFeed, ABatchContinuesIntoTheNextPass) {
   Data data;
-  const auto share = std::ssize(data.partition[1]);
+  const auto shard = std::ssize(data.partition[1]);
   DataFeed one_by_one = data.feed(1, 2), in_batches = data.feed(1, 2);
   std::string singles, batches;
   const auto samples = [&](const Batch& batch) {
     return std::string(reinterpret_cast<const char*>(batch.samples), static_cast<std::size_t>(batch.count) * data.sample_bytes());
   };
-  const int64_t size = share / 2 + 2;  // the second and every later batch crosses into a pass
+  const int64_t size = shard / 2 + 2;  // the second and every later batch crosses into a pass
   for (int64_t i = 0; i < 4 * size; ++i) singles += samples(one_by_one.draw(1, 1));
   for (int k = 0; k < 4; ++k) batches += samples(in_batches.draw(1, size));
   EXPECT_EQ(singles, batches);
-  EXPECT_EQ(samples(in_batches.draw(1, 3 * share)).size(), static_cast<std::size_t>(3 * share) * data.sample_bytes())
-      << "a batch may be larger than the share";
+  EXPECT_EQ(samples(in_batches.draw(1, 3 * shard)).size(), static_cast<std::size_t>(3 * shard) * data.sample_bytes())
+      << "a batch may be larger than the shard";
 }
 
 TEST(DataFeed, LabelsBelongToTheirSamples) {
@@ -92,7 +92,7 @@ TEST(DataFeed, SameBytesForAnyPlacement) {
   for (const auto& augmentation : {partitions::Augmentation{}, partitions::Augmentation{.mirror = true, .crop_pad = 2}}) {
     DataFeed everybody = data.feed(0, kWorkers, augmentation);
     DataFeed parts[] = {data.feed(0, 2, augmentation), data.feed(2, 3, augmentation), data.feed(3, kWorkers, augmentation)};
-    // Drawn in another order, too: what a worker sees depends on its own draws only.
+    // The draw order differs too: a worker's samples depend only on its own draws.
     std::map<int, std::string> together, apart;
     for (int step = 0; step < 12; ++step)
       for (int worker = 0; worker < kWorkers; ++worker)
@@ -104,8 +104,8 @@ TEST(DataFeed, SameBytesForAnyPlacement) {
   }
 }
 
-// A part of larger images, too, in a batch of which the images have another size than after the change.
-TEST(DataFeed, WhatATaskIsToChangeComesWithTheImages) {
+// Also covers larger training images, whose size changes during augmentation.
+TEST(DataFeed, DeferredAugmentationGivesTheSameImages) {
   Data data, larger;
   larger.dataset.larger = data.dataset.shape.dims;
   larger.dataset.shape.dims = {4, 3, 2};
@@ -129,7 +129,7 @@ TEST(DataFeed, WhatATaskIsToChangeComesWithTheImages) {
   }
 }
 
-TEST(DataFeed, OfLargerImagesComesTheMiddle) {
+TEST(DataFeed, LargerImagesAreCentreCropped) {
   Data data;
   data.dataset.larger = {6, 5, 2};
   data.dataset.shape.dims = {4, 3, 2};
@@ -141,14 +141,14 @@ TEST(DataFeed, OfLargerImagesComesTheMiddle) {
   }
 }
 
-TEST(DataFeed, AFeatureSkewIsTheWorkersOwn) {
+TEST(DataFeed, FeatureSkewDependsOnTheWorker) {
   Data data;
   StateTable state(0, kWorkers);
   DataFeed feed(data.dataset, data.partition, state, kSeed, {}, false, {"rotation:180", kWorkers, kSeed});
   for (const int worker : {0, kWorkers - 1}) {
     const Batch& batch = feed.draw(worker, 1);
     std::string want = sample_of(data, data.dataset.train.sample(batch.numbers[0], data.dataset.shape));
-    if (worker > 0) {  // the last one's stand on their heads; two channels
+    if (worker > 0) {  // the last worker's images are upside down; two channels
       std::ranges::reverse(want);
       for (std::size_t i = 0; i < want.size(); i += 2) std::swap(want[i], want[i + 1]);
     }
@@ -156,7 +156,7 @@ TEST(DataFeed, AFeatureSkewIsTheWorkersOwn) {
   }
 }
 
-TEST(DataFeed, GoesOnWhereItsDeclaredStateSays) {
+TEST(DataFeed, ResumesFromItsState) {
   Data data;
   DataFeed before = data.feed(0, 1), after = data.feed(0, 1);
   before.draw(0, std::ssize(data.partition[0]) + 3);  // into the second pass
@@ -180,11 +180,11 @@ TEST(DataFeed, ABatchStaysValidWhileOthersDraw) {
   EXPECT_EQ(bytes_of(batch, data.sample_bytes()), before);
 }
 
-TEST(DataFeed, SamplesByNumberMoveNobodysOrder) {
+TEST(DataFeed, IndexedAccessDoesNotAffectDraws) {
   Data data;
   DataFeed feed = data.feed(0, kWorkers), untouched = data.feed(0, kWorkers);
   for (int step = 0; step < 9; ++step) {
-    const std::vector<int64_t> numbers = {feed.share_size(2) - 1, 0, step % feed.share_size(2)};
+    const std::vector<int64_t> numbers = {feed.shard_size(2) - 1, 0, step % feed.shard_size(2)};
     const Batch& apart = feed.batch_of(2, numbers);
     ASSERT_EQ(apart.count, 3);
     for (std::size_t k = 0; k < numbers.size(); ++k) {

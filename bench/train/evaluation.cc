@@ -6,7 +6,6 @@
 #include <numeric>
 
 #include "kernels/base/random.h"
-#include "kernels/squared_distance/squared_distance.h"
 #include "partitions/partition.h"
 #include "partitions/sampler.h"
 
@@ -14,8 +13,7 @@ namespace skewbench::train {
 
 namespace {
 
-// The averaged model is evaluated by all ranks, a block of samples each in turn. The block is fixed, so that the sums
-// are over the same parts for every number of ranks.
+// The ranks evaluate the mean model in blocks, round robin. A fixed block size keeps the sums independent of the rank count.
 constexpr int64_t kBlock = 500;
 
 std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
@@ -26,7 +24,7 @@ std::vector<int32_t> workers_to_evaluate(int workers, int most, uint64_t seed) {
   return chosen;
 }
 
-/// Every entry is non-zero on one rank at most: its bits come together as they are.
+/// Merges the entries of all ranks bit for bit. Each entry must be non-zero on at most one rank.
 void join_ranks(const exchange::Communicator& communicator, std::vector<Evaluation>& entries) {
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, entries.data(), static_cast<int>(entries.size() * sizeof(Evaluation)), MPI_BYTE, MPI_BOR,
                          communicator.handle()));
@@ -49,16 +47,14 @@ std::vector<int64_t> evaluation_steps(double interval, int64_t steps) {
 template <class T>
 Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models)
     : ctx_(ctx), dataset_(dataset), models_(ctx.state(), models), evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
-      mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()),
-      distances_(ctx.memory(), ctx.exchange().placement().local()) {
+      mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()) {
   const int64_t count = std::min(samples, dataset.test.count);
-  std::vector<int64_t> subset(static_cast<std::size_t>(count));  // without classes: simply the first ones
-  std::iota(subset.begin(), subset.end(), int64_t{0});
-  if (ctx.task().has_classes()) subset = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
+  subset_.resize(static_cast<std::size_t>(count));  // a task without classes takes the first samples
+  std::iota(subset_.begin(), subset_.end(), int64_t{0});
+  if (ctx.task().has_classes()) subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
-  partitions::gather(dataset.test, dataset.shape, subset, subset_samples_.data());
-  for (const int64_t index : subset) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
-  subset_ = std::move(subset);
+  partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
+  for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
 }
 
 template <class T>
@@ -69,12 +65,12 @@ EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
 template <class T>
 std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool full) {
   const double start = MPI_Wtime();
-  const exchange::Exchange& of_run = ctx_.exchange();
+  const exchange::Exchange& training = ctx_.exchange();
   const bool on_device = ctx_.memory().on_device();
   StateTable state(ctx_.first(), ctx_.last(), on_device ? ctx_.memory() : Memory());
-  exchange::Exchange apart(exchange::make_transport(of_run.communicator(), state.memory(), on_device ? "staged" : "mpi"),
-                           of_run.placement(), of_run.topology(), uncounted_, state);
-  gossip::Gossip<T> averaging(apart, ctx_.exchanged(), {}, ctx_.layout().size());
+  exchange::Exchange separate(exchange::make_transport(training.communicator(), state.memory(), on_device ? "staged" : "mpi"),
+                              training.placement(), training.topology(), uncounted_, state);
+  gossip::Gossip<T> averaging(separate, ctx_.exchanged(), {}, ctx_.layout().size());
   Vectors<T> x(state, "x", ctx_.layout().size(), Keep::scratch), mixed(state, "mixed", ctx_.layout().size(), Keep::scratch);
   ctx_.for_each_worker([&](int i) { ctx_.copy(models_(i), x(i)); });
   for (int64_t round = 0; round < rounds; ++round) {
@@ -97,12 +93,11 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   if (!at_start) ctx_.complete_models();
   const T* mean = ctx_.initial();
   if (!at_start) mean = mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
-  const auto& communicator = ctx_.exchange().communicator();
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;
   double squares = 0;
-  for (const double term : exchange::all_gather(communicator, ctx_.exchange().placement(), uncounted_, consensus_terms(x, mean)))
+  for (const double term : ctx_.collect([&](int i) { return ctx_.distance_squared(x(i), mean, ctx_.layout().statistics_begin()); }))
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
@@ -125,26 +120,7 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   return numbers;
 }
 
-/// |x_i - mean|^2 of each local worker.
-template <class T>
-std::vector<double> Evaluator<T>::consensus_terms(const Vectors<T>& x, const T* mean) {
-  for (int i = ctx_.first(); i < ctx_.last(); ++i)  // the gaps are zero in both
-    squared_distance::distance<T>(ctx_.memory(), ctx_.layout().statistics_begin(), x(i), mean, distances_.data() + i - ctx_.first());
-  std::vector<double> terms(static_cast<std::size_t>(distances_.size()));
-  ctx_.memory().download(terms.data(), distances_.data(), std::ssize(terms) * static_cast<int64_t>(sizeof(double)));
-  return terms;
-}
-
-/// Whether the vectors of two local workers are equal in every element.
-template <class T>
-bool Evaluator<T>::are_equal(const T* one, const T* other) {
-  double distance = 0;
-  squared_distance::distance<T>(ctx_.memory(), ctx_.layout().size(), one, other, distances_.data());
-  ctx_.memory().download(&distance, distances_.data(), sizeof distance);
-  return distance == 0;
-}
-
-/// Which of the evaluation's samples a worker is asked about, where they have their workers: all if it would be none.
+/// Returns the evaluation samples that are assigned to a worker, or all of them if it has none.
 template <class T>
 std::vector<int64_t> Evaluator<T>::samples_for(int worker, int64_t count, bool full) const {
   std::vector<int64_t> all(static_cast<std::size_t>(count)), own;
@@ -155,7 +131,7 @@ std::vector<int64_t> Evaluator<T>::samples_for(int worker, int64_t count, bool f
   return own.empty() ? all : own;
 }
 
-/// Each by its own rank. Equal workers have the same result: after an all-reduce one of them is enough.
+/// Evaluates each worker on its own rank. Consecutive equal models, as after an all-reduce, are evaluated once.
 template <class T>
 std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full) {
   std::vector<Evaluation> all(evaluated_.size());
@@ -173,7 +149,7 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
         labels.push_back(samples.labels[at]);
       }
       evaluation = ctx_.task().evaluate(x(i), {std::ssize(labels), own.data(), labels.data()});
-    } else if (last < 0 || !are_equal(x(i), x(last))) {
+    } else if (last < 0 || ctx_.distance_squared(x(i), x(last), ctx_.layout().size()) != 0) {
       evaluation = ctx_.task().evaluate(x(i), samples);
     }
     last = i;

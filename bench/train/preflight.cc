@@ -20,13 +20,13 @@ namespace {
 
 using exchange::Communicator;
 
-/// What the ranks must have in common.
+/// Fingerprints that must be equal on all ranks, and the host name for the error.
 struct Origin {
   uint64_t program, data;
   std::array<char, 64> host;
 };
 
-/// Over all labels and, of large sets, a part of the samples: some 64 MB.
+/// Hashes all labels and up to about 64 MB of samples.
 uint64_t fingerprint_of(const partitions::Dataset& dataset) {
   uint64_t hash = 0;
   for (const partitions::Split* split : {&dataset.train, &dataset.test}) {
@@ -53,9 +53,9 @@ void require_same_origin(const Settings& settings, const partitions::Dataset& da
   });
 }
 
-/// Bytes that are free where the result goes, after two checkpoints of all ranks' `state` bytes.
+/// Throws unless the result and two checkpoints of all ranks' `state` bytes fit. Returns the free bytes on rank 0.
 int64_t require_space(const std::string& out, int64_t state, const Communicator& communicator) {
-  constexpr int64_t kResult = 16'000'000;  // more than a result has, without a trajectory
+  constexpr int64_t kResult = 16'000'000;  // upper bound for a result without a trajectory
   int64_t all = 0, free = 0;
   MPI_CALL(MPI_Reduce(&state, &all, 1, MPI_INT64_T, MPI_SUM, 0, communicator.handle()));
   exchange::agree(communicator, [&] {
@@ -69,22 +69,22 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
   return free;
 }
 
-/// Rounds on the case's graph for about a second, with an exchange of their own.
-std::string time_rounds(const Settings& settings, const exchange::Exchange& of_case, int64_t message_bytes) {
-  const Communicator& communicator = of_case.communicator();
-  const exchange::Placement& placement = of_case.placement();
+/// Times rounds on the case's graph for about a second, using a separate exchange.
+std::string time_rounds(const Settings& settings, const exchange::Exchange& training, int64_t message_bytes) {
+  const Communicator& communicator = training.communicator();
+  const exchange::Placement& placement = training.placement();
   const topology::Topology& topology = settings.topology;
-  const Memory memory = of_case.memory();
+  const Memory memory = training.memory();
   exchange::Meter meter;
   StateTable state(placement.first(), placement.last(), memory);
   exchange::Exchange trial(exchange::make_transport(communicator, memory, settings.options.text("exchange")), placement, topology, meter,
                            state);
   const int64_t part = std::max<int64_t>(1, message_bytes / topology.lanes);
-  Buffer<std::byte> message(memory, part);  // all workers send the same one
+  Buffer<std::byte> message(memory, part);  // shared by all workers
   std::vector<int> channels;
   for (int lane = 0; lane < topology.lanes; ++lane) channels.push_back(trial.open({.name = "preflight", .lane = lane, .bound = part}));
 
-  std::vector<double> seconds;  // of each round, the slowest rank's
+  std::vector<double> seconds;  // per round, on the slowest rank
   const auto run_periods = [&](int64_t count) {
     seconds.clear();
     for (int64_t phase = 0; phase < count * topology.period; ++phase) {
@@ -97,8 +97,8 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& of_c
     }
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, seconds.data(), static_cast<int>(seconds.size()), MPI_DOUBLE, MPI_MAX, communicator.handle()));
   };
-  run_periods(1);    // connects
-  int64_t wire = 0;  // of a period
+  run_periods(1);    // sets up the connections
+  int64_t wire = 0;  // bytes per period
   for (const auto& [edge, bytes] : meter.ledger.edges()) wire += bytes.wire;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &wire, 1, MPI_INT64_T, MPI_SUM, communicator.handle()));
   if (wire == 0) return topology.name + ": no message leaves its rank";
@@ -112,19 +112,19 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& of_c
 
 }  // namespace
 
-std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const std::string& out, exchange::Exchange& of_case,
+std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const std::string& out, exchange::Exchange& training,
                       int64_t message_bytes) {
-  const Communicator& communicator = of_case.communicator();
+  const Communicator& communicator = training.communicator();
   int hosts = Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() == 0;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &hosts, 1, MPI_INT, MPI_SUM, communicator.handle()));
   require_same_origin(settings, dataset, communicator);
-  const int64_t free = require_space(out, of_case.state().bytes(), communicator);
+  const int64_t free = require_space(out, training.state().bytes(), communicator);
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {  // auto would fall back silently
-    const std::string obstacle = exchange::why_no_nccl(communicator, of_case.memory());
+    const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());
     REQUIRE(obstacle.empty(), "{}", obstacle);
   }
   return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(), communicator.size() == 1 ? "" : "s",
-                     hosts, hosts == 1 ? "" : "s", time_rounds(settings, of_case, message_bytes),
+                     hosts, hosts == 1 ? "" : "s", time_rounds(settings, training, message_bytes),
                      quantity_text(static_cast<double>(free), kSizes));
 }
 

@@ -1,4 +1,4 @@
-// What a job looks at before it trains for hours: whether its ranks belong together, fit on the disk, and how quick the network is tonight.
+// --preflight: checks before a long job that all ranks match and the disk has room, and measures the exchange bandwidth.
 #pragma once
 
 #include <string>
@@ -9,11 +9,11 @@
 
 namespace skewbench::train {
 
-/// Collective, between one and two seconds. Refuses, with the same sentence on every rank: ranks with another program or other data than
-/// rank 0, GPUs that ranks share where NCCL wants one each, and a folder without room for the result and two checkpoints (a quota shows
-/// only where the file system tells it). Returns what else it saw, in a line, with the bandwidth of an exchange on the case's own graph
-/// with messages of `message_bytes`. The exchange of the case is asked and not used: no bit and no counted byte of the run changes.
-std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const std::string& out, exchange::Exchange& of_case,
+/// Collective; takes one to two seconds. Throws on every rank if a rank's program or data differs from rank 0's, if ranks share a GPU under
+/// NCCL, or if the result and two checkpoints do not fit on the disk (quotas count only if the file system reports them). Returns a
+/// one-line report that includes the bandwidth on the case's graph with messages of `message_bytes`. The measurement uses a separate
+/// exchange, so it changes neither results nor byte counts.
+std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const std::string& out, exchange::Exchange& training,
                       int64_t message_bytes);
 
 }  // namespace skewbench::train

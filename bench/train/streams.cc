@@ -6,7 +6,7 @@
 namespace skewbench::train {
 
 SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed) {
-  // Means and standard deviations of the paper's table I. A uniform distribution reaches sqrt(3) of them to both sides.
+  // Means and standard deviations from the paper's table I. A uniform distribution extends sqrt(3) deviations to each side.
   static const std::map<std::string, std::string> published = {{"uniform38", "uniform:-3.57:79.57"},
                                                                {"uniform300", "uniform:106:494"},
                                                                {"normal64", "normal:64:24"},
@@ -19,7 +19,7 @@ Streams::Streams(const SpreadValues& rates, exchange::VirtualClock& clock, State
     : rates_(rates), clock_(clock), state_(state), handle_(state.declare_worker("streams", ScalarType::f64, 2, Location::host)) {}
 
 int64_t Streams::buffered(int worker) const {
-  // A worker that has waited for its k-th sample is at k / rate, and the product may be a rounding below k.
+  // After waiting for sample k the clock reads k / rate, and the product may round to just below k.
   return std::llround(std::floor(rate(worker) * clock_.now(worker) + 1e-6) - of(worker)[0]);
 }
 

@@ -1,8 +1,7 @@
 // --stream: training samples that arrive at each worker at its own constant rate, on the virtual clock.
 //
-// Whoever draws a batch waits on that clock until its last sample is there, so every algorithm runs on streams. What has arrived and is
-// neither used nor dropped lies in the worker's buffer. A dropped sample costs its arrival alone: the next that the worker learns from is
-// the next in its order.
+// Drawing a batch waits on that clock for its last sample, so every algorithm supports streams. Samples stay in the worker's buffer until
+// they are used or dropped. Dropping only costs arrival time: it does not skip samples in the worker's order.
 #pragma once
 
 #include <string>
@@ -13,28 +12,26 @@
 
 namespace skewbench::train {
 
-/// Samples a second of each worker, from 8 to 1024, the batches that ScaDLES makes of a second: what is typed must be within, what is drawn
-/// is cut off there. `text` is a value, a list or a distribution (kernels/base/spread_values.h), or one of the ScaDLES paper: uniform38
-/// and uniform300, normal64 and normal256, named by their means.
+/// Parses the samples per second of each worker. `text` is a value, a list, a distribution (kernels/base/spread_values.h), or one of the
+/// ScaDLES paper's uniform38, uniform300, normal64 and normal256, named after their means. Rates are limited to ScaDLES's batch sizes, 8 to
+/// 1024: explicit values outside are rejected, and random ones are clamped.
 SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed);
 
 class Streams {
  public:
-  /// Of the workers of `state`, where it declares what has left each buffer and how long each worker has waited. The references must
-  /// outlive it.
+  /// Serves the workers of `state` and stores its counters there. The references must outlive it.
   Streams(const SpreadValues& rates, exchange::VirtualClock& clock, StateTable& state);
 
-  double rate(int worker) const { return rates_(worker); }   ///< samples a second
-  int64_t buffered(int worker) const;                        ///< samples, at the worker's present time
-  double waited(int worker) const { return of(worker)[1]; }  ///< seconds so far, for samples alone
+  double rate(int worker) const { return rates_(worker); }   ///< samples per second
+  int64_t buffered(int worker) const;                        ///< samples at the worker's current time
+  double waited(int worker) const { return of(worker)[1]; }  ///< total seconds spent waiting for samples
 
-  void take(int worker, int64_t count);  ///< waits until so many are there, and takes them out
-  void empty(int worker);                ///< drops what is in the buffer
+  void take(int worker, int64_t count);  ///< waits for `count` samples and removes them
+  void empty(int worker);                ///< drops all buffered samples
 
  private:
-  double* of(int worker) const {
-    return state_.worker<double>(handle_, worker).data();
-  }  // samples that were used or dropped, seconds waited
+  /// Returns two counters: samples used or dropped, and seconds waited.
+  double* of(int worker) const { return state_.worker<double>(handle_, worker).data(); }
 
   const SpreadValues& rates_;
   exchange::VirtualClock& clock_;

@@ -1,4 +1,4 @@
-// Samples that arrive at a rate: buffers, waits and the clock against a calculation by hand, with a worker that is ten times slower.
+// Tests stream buffers, waiting times and the clock against hand calculations, with one stream ten times slower than the other.
 // ranks: 1 2
 #include "bench/train/streams.h"
 
@@ -6,9 +6,7 @@
 
 #include <map>
 
-#include "bench/train/settings/case_string.h"
-#include "bench/train/tasks/make_task.h"
-#include "bench/train/trainer.h"
+#include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
@@ -18,25 +16,14 @@ namespace {
 using test_arrays::refusal;
 
 Settings settings_of(const std::string& algorithm, const std::string& stream, const std::string& options = "") {
-  return check_options(from_case_string("train:synthetic:6x6x1,3,840,40/logistic/none/complete/n2/iid/" + algorithm +
-                                        "/seed1/latency=0/bandwidth=1e15/stream=" + stream + options));
+  return parse_case("train:synthetic:6x6x1,3,840,40/logistic/none/complete/n2/iid/" + algorithm +
+                    "/seed1/latency=0/bandwidth=1e15/stream=" + stream + options);
 }
 
-/// What a run has recorded after so many steps: [name][worker], of the others' workers nothing.
+/// Returns the recorded metrics after `steps` steps, as [name][worker].
 std::map<std::string, std::vector<double>> after(int steps, const std::string& algorithm, const std::string& stream,
                                                  const std::string& options) {
-  const Settings settings = settings_of(algorithm, stream, options);
-  const CaseData data = load_case(settings);
-  Trainer<float> trainer(settings, data.dataset, data.partition, *exchange::test_communicator());
-  for (int step = 0; step < steps; ++step) trainer.step(0);
-  std::map<std::string, std::vector<double>> found;
-  for (const auto& recorded : trainer.context().recorded()) {
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-    std::vector<double> local;
-    trainer.context().for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
-    found[recorded.name] = exchange::all_gather(*exchange::test_communicator(), trainer.context().exchange().placement(), uncounted, local);
-  }
-  return found;
+  return train(settings_of(algorithm, stream, options), *exchange::test_communicator(), {.steps = steps, .evaluate = false}).recorded;
 }
 
 void expect_near(const std::vector<double>& got, const std::vector<double>& want) {
@@ -44,7 +31,7 @@ void expect_near(const std::vector<double>& got, const std::vector<double>& want
   for (std::size_t i = 0; i < want.size(); ++i) EXPECT_NEAR(got[i], want[i], 1e-6) << "worker " << i;
 }
 
-// Batches of 20: the slow worker has its k-th at 2 k seconds, and 20 ms later the step is done.
+// The slow worker's k-th batch of 20 is complete after 2 k seconds, and the step ends 20 ms later.
 TEST(Streams, AnAllReduceWaitsForTheSlowest) {
   auto found = after(3, "all_reduce_sgd", "10,100", "/batch=20/sample-time=0.001");
   expect_near(found["virtual_seconds"], {6.02, 6.02});
@@ -54,8 +41,8 @@ TEST(Streams, AnAllReduceWaitsForTheSlowest) {
   expect_near(found["stream_wait"], {2 + 1.98 + 1.98, 0.2});
 }
 
-// What comes in a second, 10 and 100 samples, takes the second worker 2 s to learn from: steps end at 3, 5 and 7 s.
-TEST(Streams, ScadlesTakesWhatASecondBrings) {
+// One second yields 10 and 100 samples. The second worker needs 2 s for its batch, so steps end at 3, 5 and 7 s.
+TEST(Streams, ScadlesTakesOneSecondOfSamples) {
   auto kept = after(3, "scadles", "10,100", "/sample-time=0.02"),
        truncated = after(3, "scadles:buffer=truncated", "10,100", "/sample-time=0.02");
   expect_near(kept["virtual_seconds"], {7, 7});
@@ -64,11 +51,10 @@ TEST(Streams, ScadlesTakesWhatASecondBrings) {
   expect_near(kept["stream_wait"], {1, 1});
   expect_near(truncated["virtual_seconds"], {7, 7});
   expect_near(truncated["samples_seen"], {30, 300});
-  expect_near(truncated["buffered_samples"], {20, 200});  // of the last 2 s
+  expect_near(truncated["buffered_samples"], {20, 200});  // from the last 2 s
 }
 
-// All that is there, at least 8: the slow worker has them at 0.8 s. Then 80 wait for the other one, as long as the slow one waits for its
-// next 8.
+// A batch takes all buffered samples, but at least 8. While the slow worker waits 0.8 s for 8, the other one buffers 80.
 TEST(Streams, ScadlesTakesAllThatHasArrived) {
   expect_near(after(1, "scadles:batch=arrived", "10,100", "/sample-time=0.01")["virtual_seconds"], {0.88, 0.88});
   auto found = after(2, "scadles:batch=arrived", "10,100", "/sample-time=0.01");
@@ -87,13 +73,13 @@ TEST(Streams, SharedSamplesAreCountedOnceForEachReceiver) {
   EXPECT_TRUE(std::ranges::count(possible, sent) == 1) << sent;
 }
 
-TEST(Streams, RatesThatNoStreamHasAreRefused) {
+TEST(Streams, RejectsRatesOutOfRange) {
   for (const char* rate : {"0", "-1", "7.9", "1025", "10,0", "nan"}) EXPECT_NE(refusal([&] { settings_of("scadles", rate); }), "") << rate;
   EXPECT_EQ(refusal([&] { settings_of("scadles", "0"); }), "--stream must be from 8 to 1024, not 0");
   EXPECT_NE(refusal([&] { settings_of("scadles", "uniform39"); }), "");
 }
 
-// Means of the paper's table I; what is drawn below 8 is 8, which lifts that of the slowest distribution.
+// Means from the paper's table I. Clamping at 8 raises the mean of the slowest distribution.
 TEST(Streams, PublishedDistributionsHaveTheirMeans) {
   for (const auto& [name, mean] : {std::pair{"uniform38", 38.8}, {"uniform300", 300.0}, {"normal64", 64.0}, {"normal256", 256.0}}) {
     const SpreadValues rates = parse_stream(name, 10000, 3);

@@ -4,59 +4,35 @@
 #include <gtest/gtest.h>
 
 #include "bench/train/algorithms/variations.h"
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
-#include "comm/scheme_test_vectors.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 namespace {
 
-void expect_same(const std::vector<double>& got, const std::vector<double>& want, const char* what) {
-  const Comparison same = compare_bits(std::span(got), std::span(want));
-  EXPECT_TRUE(same.ok) << what << ": " << same.summary;
-}
-
-void expect_same(const EvaluationNumbers& got, const EvaluationNumbers& want, int64_t samples) {
-  EXPECT_EQ(got.evaluated_samples, samples);
-  EXPECT_EQ(want.evaluated_samples, samples);
-  expect_same(got.loss, want.loss, "loss");
-  expect_same(got.accuracy, want.accuracy, "accuracy");
-  expect_same(got.accuracy_top5, want.accuracy_top5, "top-5 accuracy");
-  expect_same({got.loss_of_average, got.accuracy_of_average, got.consensus_distance},
-              {want.loss_of_average, want.accuracy_of_average, want.consensus_distance},
-              "loss and accuracy of the average, consensus distance");
-}
-
 void expect_same_bits(const std::string& case_string) {
   SCOPED_TRACE(case_string);
-  const Settings settings = check_options(from_case_string(case_string));
+  const Settings settings = parse_case(case_string);
   const exchange::Communicator& world = *exchange::test_communicator();
   const CaseData data = load_case(settings);
   const Outcome got = train(settings, data, world), want = train(settings, data, exchange::Communicator(MPI_COMM_SELF));
-  for (std::size_t k = 0; k < got.x.size(); ++k) {
-    const std::size_t i = k + static_cast<std::size_t>(got.first);
-    const Comparison same = compare_bits(std::span(got.x[k]), std::span(want.x[i]));
-    EXPECT_TRUE(same.ok) << "worker " << i << ": " << same.summary;
-    EXPECT_FALSE(compare_bits(std::span(want.x[i]), std::span(want.initial[i])).ok) << "worker " << i << " has learnt nothing";
-  }
+  expect_same_outcome(got, want);
   EXPECT_GT(want.full.consensus_distance, settings.options.text("algorithm") == "d_psgd" ? 1e-6 : -1);
-  const bool all_hear_all = find_algorithm(settings.options.text("algorithm")).entry.runs_on == complete_graph;
-  expect_same(got.train_loss, want.train_loss, "training loss");
-  expect_same(got.subset, want.subset, settings.eval_samples);
-  expect_same(got.full, want.full, got.test_samples);
-  EXPECT_EQ(got.payload, want.payload);
+  const bool is_complete = find_algorithm(settings.options.text("algorithm")).entry.runs_on == complete_graph;
+  EXPECT_EQ(got.subset.consensus_distance, want.subset.consensus_distance);
+  EXPECT_EQ(got.full.consensus_distance, want.full.consensus_distance);
+  EXPECT_EQ(got.subset.evaluated_samples, settings.eval_samples);
+  EXPECT_EQ(got.full.evaluated_samples, got.test_samples);
   int64_t wire = 0;
   for (std::size_t i = 0; i < want.wire.size(); ++i) {
-    EXPECT_EQ(want.wire[i], 0) << "one rank has nobody to send to";
-    EXPECT_TRUE(want.payload[i] > 0 || all_hear_all) << "fedavg's first average may come later";
+    EXPECT_EQ(want.wire[i], 0) << "a single rank sends no wire bytes";
+    EXPECT_TRUE(want.payload[i] > 0 || is_complete) << "fedavg's first average may come later";
     wire += got.wire[i];
   }
   EXPECT_EQ(wire > 0, world.size() > 1 && want.payload[0] > 0);
 }
 
-/// Every registered algorithm, with losses where it bears them. Seven workers are a multiple of no number of ranks but one.
+/// Tests every registered algorithm, with message loss if supported. Seven workers divide unevenly among 2 to 6 ranks.
 void expect_same_bits_of(const std::string& model, const std::string& options = "", bool with_variations = false) {
   for (const AlgorithmEntry& entry : algorithm_table())
     for (const auto& [algorithm, own] : with_variations ? cases_to_try(entry) : std::vector<Tried>{{entry.name, ""}})
@@ -86,7 +62,7 @@ TEST(TrainBits, PlainLoops) { expect_same_bits_of("synthetic:12x12x2,3,84,40/mlp
 TEST(TrainBits, ATestSetThatRanksShare) {  // the averaged model is evaluated in blocks of 500 samples
   expect_same_bits("train:synthetic:6x6x1,3,84,2300/logistic/none/star/n7/iid/d_psgd/seed2/batch=3/eval-samples=1201");
 }
-TEST(TrainBits, TestSamplesThatHaveTheirWorkers) {
+TEST(TrainBits, TestSamplesAssignedToWorkers) {
   expect_same_bits("train:synthetic:6x6x1,3,84,40/logistic/none/ring/n7/similar:1/d_psgd/seed2/batch=3/eval-samples=20");
 }
 TEST(TrainBits, WithoutMomentumWithAugmentation) {

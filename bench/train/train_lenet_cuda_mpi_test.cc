@@ -1,16 +1,13 @@
-// LeNet on real images, four workers in a ring with batches of 8: after twenty steps on a device each worker's vector is that of
-// the host within 1e-4, and after two the same bits come from one, two and four ranks.
+// Trains LeNet on real images on a device, with four workers in a ring and batches of 8. After twenty steps each model must be within 1e-4
+// of the host's. After two steps, one, two and four ranks must give the same bits.
 // ranks: 4
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>
 
-#include <cmath>
 #include <cstdio>
 
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/cuda_mpi_test_main.h"
-#include "kernels/base/compare.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::train {
@@ -20,23 +17,17 @@ const std::string kCase = "train:fashion_mnist/lenet/group/ring/n4/iid/d_psgd/se
 constexpr int kWorkers = 4;
 
 double relative_distance(const std::vector<float>& got, const std::vector<float>& want) {
-  double difference = 0, length = 0;
-  for (std::size_t e = 0; e < want.size(); ++e) {
-    difference += std::pow(static_cast<double>(got[e]) - want[e], 2);
-    length += std::pow(static_cast<double>(want[e]), 2);
-  }
-  return std::sqrt(difference / length);
+  return l2_distance(got, want) / l2_distance(want);
 }
 
 Outcome run(const std::string& options, const CaseData& data, const exchange::Communicator& communicator, int steps) {
-  const Settings settings = check_options(from_case_string(kCase + options));
-  return train(settings, data, communicator, {.steps = steps, .steps_per_epoch = 20, .evaluate = false});
+  return train(parse_case(kCase + options), data, communicator, {.steps = steps, .steps_per_epoch = 20, .evaluate = false});
 }
 
-TEST(TrainLeNetCuda, TwentyStepsAreTheHosts) {
+TEST(TrainLeNetCuda, TwentyStepsMatchTheHost) {
   NEEDS_DEVICE();
   const exchange::Communicator& world = *exchange::test_communicator();
-  const CaseData data = load_case(check_options(from_case_string(kCase)));
+  const CaseData data = load_case(parse_case(kCase));
   const Outcome got = run(kOnDevice, data, world, 20), want = run("", data, world, 20);
   for (std::size_t k = 0; k < got.x.size(); ++k) {
     const std::size_t worker = k + static_cast<std::size_t>(got.first);
@@ -49,16 +40,16 @@ TEST(TrainLeNetCuda, TwentyStepsAreTheHosts) {
   EXPECT_EQ(got.wire, want.wire);
 }
 
-/// Fingerprints of the vectors of all workers, trained by the first `ranks` of the world. Collective.
+/// Collective. Trains on the first `ranks` ranks and returns a fingerprint of every worker's model.
 std::vector<uint64_t> trained_by(int ranks, const CaseData& data) {
   const exchange::Communicator& world = *exchange::test_communicator();
   const bool takes_part = world.rank() < ranks;
   MPI_Comm split = MPI_COMM_NULL;
   MPI_CALL(MPI_Comm_split(world.handle(), takes_part ? 0 : MPI_UNDEFINED, world.rank(), &split));
-  std::vector<uint64_t> mine(kWorkers), all(kWorkers);  // zero where this rank has none; every entry is one rank's
+  std::vector<uint64_t> mine(kWorkers), all(kWorkers);  // each entry is non-zero on exactly one rank
   if (takes_part) {
     const exchange::Communicator few(split);
-    const Outcome got = run(kOnDevice, data, few, 2);  // the second starts from what was exchanged
+    const Outcome got = run(kOnDevice, data, few, 2);  // the second step depends on the exchange
     for (std::size_t k = 0; k < got.x.size(); ++k)
       mine[k + static_cast<std::size_t>(got.first)] = fingerprint(std::as_bytes(std::span(got.x[k])));
   }
@@ -69,7 +60,7 @@ std::vector<uint64_t> trained_by(int ranks, const CaseData& data) {
 
 TEST(TrainLeNetCuda, TheSameBitsOnOneTwoAndFourRanks) {
   NEEDS_DEVICE();
-  const CaseData data = load_case(check_options(from_case_string(kCase)));
+  const CaseData data = load_case(parse_case(kCase));
   const std::vector<uint64_t> one = trained_by(1, data);
   for (const uint64_t bits : one) EXPECT_NE(bits, 0u);
   for (const int ranks : {2, 4}) EXPECT_EQ(trained_by(ranks, data), one) << ranks << " ranks";

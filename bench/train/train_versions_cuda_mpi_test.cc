@@ -1,5 +1,4 @@
-// One step of training for each version of each operation, named by --kernels: every version trains, and its step is the host's. The
-// ranks share the versions; each trains its own alone.
+// Trains one step with each kernel version of each operation, and compares it with the host's. The ranks divide up the versions.
 // ranks: 2
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>
@@ -7,7 +6,6 @@
 #include <cmath>
 
 #include "bench/train/models/models.h"
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/cuda_mpi_test_main.h"
 #include "kernels/device/device.h"
@@ -17,7 +15,7 @@ namespace skewbench::train {
 namespace {
 
 struct Trained {
-  const char* model;  // where the operation is part of a step
+  const char* model;  // a model that uses the operation
   const char* options = "";
 };
 
@@ -38,25 +36,19 @@ Trained network_with(const std::string& operation, const std::string& idea) {
   return {"synthetic:12x12x1,4,16,4/lenet/group"};
 }
 
-/// The tf32 versions round their factors to 11 bits, and say so; all others are float32-accurate.
+/// The tf32 versions round their factors to 11 bits. All others are accurate to float32.
 bool is_coarse(const std::string& idea) { return idea == "tf32"; }
 
 /// |update on the device - update on the host| / |update on the host| of the two workers together.
 double error_of_update(const Outcome& got, const Outcome& want) {
-  double difference = 0, length = 0;
-  for (std::size_t k = 0; k < got.x.size(); ++k)
-    for (std::size_t e = 0; e < got.x[k].size(); ++e) {
-      difference += std::pow(static_cast<double>(got.x[k][e]) - want.x[k][e], 2);
-      length += std::pow(static_cast<double>(want.x[k][e]) - want.initial[k][e], 2);
-    }
-  return std::sqrt(difference / length);
+  return std::hypot(l2_distance(got.x[0], want.x[0]), l2_distance(got.x[1], want.x[1])) /
+         std::hypot(l2_distance(want.x[0], want.initial[0]), l2_distance(want.x[1], want.initial[1]));
 }
 
 Outcome one_step(const Trained& trained, const exchange::Communicator& alone, const std::string& options) {
-  const Settings settings =
-      check_options(from_case_string(std::string("train:") + trained.model + "/ring/n2/iid/d_psgd/seed3/batch=2/eval-samples=2" +
-                                     "/init=fan-in" + trained.options + options));
-  return train(settings, load_case(settings), alone, {.steps = 1, .steps_per_epoch = 1, .evaluate = true});
+  const Settings settings = parse_case(std::string("train:") + trained.model + "/ring/n2/iid/d_psgd/seed3/batch=2/eval-samples=2" +
+                                       "/init=fan-in" + trained.options + options);
+  return train(settings, alone, {.steps = 1, .steps_per_epoch = 1, .evaluate = true});
 }
 
 TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
@@ -79,7 +71,7 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
   EXPECT_GT(number, 40) << "operations are missing";
 }
 
-// cuDNN's algorithms sum in other orders, and what it refuses is by hand.
+// cuDNN sums in a different order. Operations that it does not support use the hand-written kernels.
 TEST(TrainVersionsCuda, TheVendorsKernelsTrain) {
   NEEDS_DEVICE();
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) GTEST_SKIP() << reason;

@@ -6,9 +6,9 @@
 namespace skewbench::train {
 namespace {
 
-/// Collective. Makes the GPU with this rank's number on its host (modulo their number) the rank's, and a queue on it with the
-/// versions that the settings name; null for --device host. Where a rank's device or the wanted library cannot be used,
-/// every rank throws the same sentence. From here on errors of CUDA, NCCL and cuDNN name the rank and the case.
+/// Collective. Selects a GPU by the host-local rank (modulo the GPU count) and returns a queue with the chosen kernel versions, or null for
+/// --device host. If any rank cannot use its device or the requested library, all ranks throw the same error. Later errors from CUDA, NCCL
+/// and cuDNN include the rank and the case.
 std::unique_ptr<device::Queue> open_device(const Settings& settings, const exchange::Communicator& communicator) {
   if (!settings.on_device) return nullptr;
   error_context() = fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
@@ -65,15 +65,15 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   });
 }
 
-/// What workers tell worker 0 before training, and its answers.
+/// Sends the dataset's one-time messages to worker 0, and the replies back (tasks/collaboration.h).
 template <class T>
 void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
   const topology::Graph& graph = settings_.topology.graph(0);
   REQUIRE(std::ssize(graph.in(0)) == settings_.workers - 1 && std::ssize(graph.out(0)) == settings_.workers - 1,
-          "--dataset {}: all tell worker 0 something, and on {} they cannot; star and complete are two that let them",
+          "--dataset {} needs an edge between worker 0 and every other worker, which {} lacks; use --topology star or complete",
           settings_.options.text("dataset"), settings_.topology.name);
-  for (const auto& [name, messages] : {std::pair{"told", &dataset.setup_requests}, {"answers", &dataset.setup_replies}}) {
-    const bool is_answer = messages == &dataset.setup_replies;
+  for (const auto& [name, messages] : {std::pair{"setup_requests", &dataset.setup_requests}, {"setup_replies", &dataset.setup_replies}}) {
+    const bool is_reply = messages == &dataset.setup_replies;
     const auto longest = std::ranges::max_element(*messages, {}, &std::vector<float>::size);
     const int channel = exchange_.open({.name = name,
                                         .addressing = exchange::Addressing::per_edge,
@@ -82,8 +82,8 @@ void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
                                         .fixed_length = false,
                                         .location = Location::host});
     for (const auto& [from, to] : graph.edges()) {
-      const std::vector<float>& message = (*messages)[static_cast<std::size_t>(is_answer ? to : from)];
-      const bool is_sent = (is_answer ? from : to) == 0;
+      const std::vector<float>& message = (*messages)[static_cast<std::size_t>(is_reply ? to : from)];
+      const bool is_sent = (is_reply ? from : to) == 0;
       if (placement_.hosts(from)) exchange_.post(channel, from, to, {message.data(), is_sent ? std::ssize(message) : 0});
     }
     exchange_.run(/*phase=*/0, {channel});
@@ -91,11 +91,10 @@ void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
 }
 
 template <class T>
-void Trainer<T>::step(double epoch) {
+void Trainer<T>::begin_step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
   ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps));
-  algorithm_->step();
   ++steps;
 }
 

@@ -1,4 +1,4 @@
-// What the steps of a case need, put together in one place: device, state, exchange, task, samples, algorithm.
+// Trainer builds and owns the objects that a training step uses: device, state, exchange, task, data feed and algorithm.
 #pragma once
 
 #include <memory>
@@ -12,16 +12,17 @@ namespace skewbench::train {
 template <class T>
 class Trainer {
  public:
-  /// Collective; what one rank refuses, every rank throws. Settings, data set and communicator must outlive it. `task` in place
-  /// of the settings' own: for several runs that share one, and for tests.
+  /// Collective. If one rank fails, all ranks throw. The settings, dataset and communicator must outlive the trainer. `task` overrides the
+  /// task in the settings, for tests and for runs that share a task.
   Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
 
-  /// The next step of every worker; `epoch` tells its learning rate.
-  void step(double epoch);
+  /// Advances the step counter and sets the learning rate for `epoch`. Call algorithm().step() next, or step() to do both.
+  void begin_step(double epoch);
+  void step(double epoch) { begin_step(epoch), algorithm_->step(); }
 
   Context<T>& context() { return *ctx_; }
-  const Algorithm& algorithm() const { return *algorithm_; }
+  Algorithm& algorithm() const { return *algorithm_; }
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host
 
  private:

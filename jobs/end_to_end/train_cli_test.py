@@ -1,4 +1,4 @@
-"""What a user can get wrong with build/bin/train: one sentence, non-zero on every rank, no hang, nothing left behind."""
+"""Tests invalid input to build/bin/train: one error line, a non-zero exit code on every rank, no hang and no leftover files."""
 
 import gzip
 import os
@@ -16,7 +16,7 @@ from jobs import launch
 
 ROOT = Path(__file__).resolve().parents[2]
 TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")) / "bin/train"
-SECONDS = 20  # nothing that is refused may take longer
+SECONDS = 20  # time limit for rejecting a run
 
 # Small enough to train in a moment.
 SMALL = {"dataset": "synthetic:8x8x1,4,64,16", "model": "mlp", "norm": "none", "workers": "4", "batch": "8",
@@ -31,8 +31,8 @@ def idx(dims, payload, magic=None):
     return struct.pack(f">I{len(dims)}I", magic if magic is not None else 0x800 + len(dims), *dims) + payload
 
 
-def write_images(folder, images=60000, labels=None, **changes):
-    """A folder like Debian's, all images black; `changes` replace the bytes of a file."""
+def write_images(folder, images=60000, **changes):
+    """Writes black images in the layout of Debian's Fashion-MNIST package. `changes` replaces the bytes of single files."""
     names = {}
     for split, count in (("train", images), ("t10k", 10000)):
         names[f"{split}_images"] = (f"{split}-images-idx3-ubyte.gz", lambda n=count: idx([n, 28, 28], bytes(n * 784)))
@@ -44,6 +44,8 @@ def write_images(folder, images=60000, labels=None, **changes):
 
 
 class TrainTest(unittest.TestCase):
+    program, seconds = TRAIN, SECONDS
+
     @classmethod
     def setUpClass(cls):
         if not TRAIN.exists():
@@ -58,8 +60,8 @@ class TrainTest(unittest.TestCase):
         self.out.mkdir()
 
     def run_train(self, *options, ranks=None, environment=()):
-        """The process's exit code, output and errors; under the launcher, the exit code of every rank instead."""
-        program = [str(TRAIN), *options]
+        """Returns the exit code, stdout and stderr. With `ranks`, the first item lists every rank's exit code."""
+        program = [str(self.program), *options]
         if ranks:
             codes = self.folder / "codes"
             codes.unlink(missing_ok=True)
@@ -68,7 +70,7 @@ class TrainTest(unittest.TestCase):
         process = subprocess.Popen(program, cwd=ROOT, env={**launch.environment(), **dict(environment)}, text=True,
                                    stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
         try:
-            output, errors = process.communicate(timeout=SECONDS)
+            output, errors = process.communicate(timeout=self.seconds)
         except subprocess.TimeoutExpired:
             launch.end(process, 1)
             self.fail(f"hangs: {shlex.join(program)}")
@@ -76,7 +78,7 @@ class TrainTest(unittest.TestCase):
         return code, output, errors
 
     def assert_refused(self, sentence, *options, ranks=None, environment=(), out="x.h5"):
-        """`sentence` is a regular expression that the one line of errors matches."""
+        """Expects exactly one error line, which matches the regular expression `sentence`."""
         line = [*options, "--out", str(self.out / out)] if out else list(options)
         before = {path: path.read_bytes() for path in self.out.iterdir()}
         code, output, errors = self.run_train(*line, ranks=ranks, environment=environment)
@@ -86,7 +88,7 @@ class TrainTest(unittest.TestCase):
                 self.assertNotIn(0, code, errors)
             else:
                 self.assertEqual(code, 1, output + errors)
-            own = [line for line in errors.splitlines() if line.startswith("train: ")]  # libraries may add notes of theirs
+            own = [line for line in errors.splitlines() if line.startswith("train: ")]  # libraries may print lines too
             self.assertEqual(len(own), 1, errors)
             self.assertNotIn("MPI_ABORT", errors)
             self.assertRegex(own[0], sentence)
@@ -95,11 +97,11 @@ class TrainTest(unittest.TestCase):
 
 class NamesAndSizes(TrainTest):
     def refuse_all(self, table):
-        """Options are looked at before anything else, so --show-case is enough, and quick."""
+        """Uses --show-case, which validates the options without starting MPI."""
         for sentence, options in table:
             self.assert_refused(sentence, *options.split(), "--show-case", out=None)
 
-    def test_unknown_names_come_with_the_nearest(self):
+    def test_unknown_names_suggest_the_nearest(self):
         self.refuse_all([
             ("'fashion_mnits'; did you mean 'fashion_mnist'", "--dataset fashion_mnits"),
             ("'lenett'; did you mean 'lenet'", "--model lenett"),
@@ -117,8 +119,8 @@ class NamesAndSizes(TrainTest):
             ("warmpu", "--lr-schedule warmpu:1"),
             ("miror", "--augment miror"),
             ("stray", "stray"),
-            ("--lr lacks its value", "--lr"),
-            ("--lr is given 2 times: 0.1, 0.2", "--lr 0.1 --lr 0.2"),
+            ("--lr needs a value", "--lr"),
+            ("--lr is given twice: 0.1, 0.2", "--lr 0.1 --lr 0.2"),
             ("--trajectory takes no value, but 'true' follows it", "--trajectory true"),
         ])
 
@@ -128,21 +130,21 @@ class NamesAndSizes(TrainTest):
             ("torus of 5", "--topology torus --workers 5"),
             ("32", "--topology social_network --workers 16"),
             ("at most 0.5", "--weights edge:0.6"),
-            ("sgp does not average by mixing weights", "--algorithm sgp --weights lazy"),
+            ("sgp does not use the topology's mixing weights", "--algorithm sgp --weights lazy"),
             ("group", "--norm group:0"),
-            ("d_psgd sends what bears no codec; .*choco", "--codec sign"),
+            ("d_psgd does not support compression; .*choco", "--codec sign"),
             ("not contractive.*--as-published", "--algorithm choco --codec qsgd"),
             ("not contractive.*--as-published", "--algorithm all_reduce_sgd --topology complete --codec qsgd:feedback=on"),
-            ("part of its next message", "--algorithm choco --codec sign:feedback=on"),
-            ("wants --device cuda", "--kernels vendor"),
-            ("wants --device cuda", "--kernels hand:mix=strided"),
+            ("built-in error feedback", "--algorithm choco --codec sign:feedback=on"),
+            ("requires --device cuda", "--kernels vendor"),
+            ("requires --device cuda", "--kernels hand:mix=strided"),
             ("wants --device cuda", "--exchange nccl"),
             ("quadratics are in double", "--dataset quadratics --device cuda"),
-            ("one of --optimizer sgd", "--optimizer adam --momentum-kind heavy_ball"),
+            ("requires --optimizer sgd", "--optimizer adam --momentum-kind heavy_ball"),
             ("did you mean 'adam'", "--optimizer adamw"),
             ("did you mean 'zeta2'", "--dataset quadratics:zeta=1"),
             ("all_reduce_sgd .*no rule for lost messages; .*d_psgd", "--algorithm all_reduce_sgd --topology complete --drop 0.1"),
-            ("pca is both", "--dataset pca --model mlp"),
+            ("pca must be both", "--dataset pca --model mlp"),
             ("data_quantization works on images; pca has none", "--dataset pca --algorithm data_quantization --topology star"),
             ("every function of quadratics is needed", "--dataset quadratics --holdout 5"),
             (r"noise of quadratics is in \[0, inf\), not -1", "--dataset quadratics:noise=-1"),
@@ -163,7 +165,7 @@ class NamesAndSizes(TrainTest):
         ]:
             self.assert_refused(sentence, *small(**changes))
 
-    def test_zero_negative_and_foreign_numbers(self):
+    def test_zero_negative_and_malformed_numbers(self):
         self.refuse_all([(f"--{name}", f"--{name} {value}") for name, values in {
             "workers": "0 -4 1.5 many", "batch": "0 -1", "epochs": "0 -1 nan 0steps 1.5steps", "eval-every": "0 0steps 1.5steps steps",
             "eval-samples": "0 -5", "eval-full": "-1", "eval-workers": "0", "holdout": "-1 1.5", "drop": "-0.1 1", "seed": "-1 x",
@@ -185,13 +187,13 @@ class NamesAndSizes(TrainTest):
         self.refuse_all([("train:", "--case trian:x"), ("case", "--case train:fashion_mnist/lenet"),
                          ("'lrr'; did you mean 'lr'", "--case train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1/lrr=1")])
 
-    def test_show_case_is_the_same_again(self):
+    def test_show_case_round_trips(self):
         options = "--workers 8 --topology binary_tree --algorithm relaysgd --skew dirichlet:0.1 --lr 0.02 --epochs 2".split()
         code, case, _ = self.run_train(*options, "--show-case")
         self.assertEqual((code, case),
                          (0, "train:fashion_mnist/lenet/group/binary_tree/n8/dirichlet:0.1/relaysgd/seed1/epochs=2/lr=0.02\n"))
         self.assertEqual(self.run_train("--case", case.strip(), "--show-case")[:2], (0, case))
-        self.assertEqual(self.run_train(*options, *"--as-published --codec none --seed 01 --momentum 9e-1 --norm group:2".split(),
+        self.assertEqual(self.run_train(*options, *"--as-published --codec none --seed=01 --momentum 9e-1 --norm group:2".split(),
                                         "--show-case")[:2], (0, case))
 
     def test_the_list_has_a_sentence_for_every_name(self):
@@ -204,14 +206,14 @@ class NamesAndSizes(TrainTest):
 
 
 class Launches(TrainTest):
-    def test_every_rank_refuses_and_one_speaks(self):
+    def test_every_rank_fails_and_one_prints(self):
         self.assert_refused("did you mean 'd_psgd'", *small(algorithm="d_pgsd"), ranks=2)
         self.assert_refused("missing", *small(dataset="fashion_mnist", data=str(self.folder / "nowhere")), ranks=2)
 
     def test_more_ranks_than_workers(self):
         self.assert_refused("3 ranks", *small(workers="2", topology="chain"), ranks=3)
 
-    def test_the_short_launcher_takes_any_ranks_and_the_program_speaks_last(self):
+    def test_jobs_train_oversubscribes_and_ends_with_the_drivers_output(self):
         script = [ROOT / "jobs/train", "--build", TRAIN.parent.parent, "--ranks", "3", *small(), "--out", self.out / "x.h5"]
         for code, stream, last in ((0, "stdout", "epoch 1.00 "), (1, "stderr", "train: .*exists")):
             done = subprocess.run(script, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=SECONDS)
@@ -235,11 +237,11 @@ class Launches(TrainTest):
 
 class Preflight(TrainTest):
     def assert_refused_as(self, script, sentence, *options, ranks=None):
-        """With a shell script in place of the program; $RANK is the rank, "$0" "$@" the program's command line."""
+        """Wraps the program in a shell script, in which $RANK is the rank and "$@" the program's command line."""
         stand_in = self.folder / "train"
         stand_in.write_text(f"#!/bin/bash\nRANK=${{OMPI_COMM_WORLD_RANK:-$PMI_RANK}}\nset -- {TRAIN.absolute()} \"$@\"\n{script}\n")
         stand_in.chmod(0o755)
-        with mock.patch(f"{__name__}.TRAIN", stand_in):
+        with mock.patch.object(self, "program", stand_in):
             self.assert_refused(sentence, *options, "--preflight", ranks=ranks)
 
     def test_a_rank_with_other_data(self):
@@ -286,7 +288,7 @@ class Files(TrainTest):
         self.assert_refused("exists", *small())
         self.assert_refused("exists", *small(), ranks=2)
 
-    def test_a_run_leaves_its_result_alone_and_a_second_one_refuses(self):
+    def test_a_run_leaves_only_its_result_and_a_second_run_is_rejected(self):
         code, output, errors = self.run_train(*small(), "--out", str(self.out / "x.h5"), ranks=2)
         self.assertEqual(code, [0, 0], errors)
         self.assertRegex(output, r"epoch 1\.00 +loss [\d.]+ .*accuracy [\d.]+ %.* consensus [\d.e-]+ +[\d.]+ s +\d+ samples/s\n")

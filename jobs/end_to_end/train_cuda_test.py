@@ -1,68 +1,33 @@
-"""Training with everything on a device, the program as a user starts it: results, and what cannot run. The program is
-BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
+"""Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
-import os
-import re
-import subprocess
-import tempfile
 import unittest
-from pathlib import Path
 
-from jobs.gpu import cuda_build
 import h5py
-from jobs import launch
 
-ROOT = Path(__file__).resolve().parents[2]
-BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
-TRAIN = BUILD / "cuda_on_cpu/bin/train"
-SECONDS = 60
+from jobs.end_to_end.train_cli_test import TRAIN, TrainTest
+from jobs.end_to_end.train_run_test import words
+from jobs.gpu import cuda_build
 
+BUILD = TRAIN.parents[1]  # one test needs "bin/train"
+
+UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
 SMALL = {"dataset": "synthetic:6x6x1,3,60,20", "model": "mlp", "norm": "none", "workers": "4", "batch": "5", "eval-samples": "10",
          "epochs": "1", "device": "cuda"}
 BITS = ("train_loss", "loss", "accuracy", "accuracy_top5", "loss_of_average", "accuracy_of_average", "consensus_distance", "payload_bytes",
         "trajectory")
 
 
-def words(options):
-    return [word for name, value in options.items() for word in ([f"--{name}", value] if value else [f"--{name}"])]
+class CudaTest(TrainTest):
+    program, seconds = BUILD / "cuda_on_cpu/bin/train", 60
 
-
-class CudaTest(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.launcher = launch.find_launcher(TRAIN)
-
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
-    def start(self, options, ranks=1, program=TRAIN, **environment):
-        """(exit code, output and errors) of a run that must end by itself. One rank needs no launcher, which takes a second to end."""
-        command = [str(program), *words({**SMALL, **options}), "--out", str(self.folder / "x.h5")]
-        if ranks > 1:
-            command = self.launcher.start(command, ranks, bind=False)
-        process = subprocess.Popen(command, cwd=ROOT, env={**launch.environment(), "SKEWBENCH_CUDA_CHECKS": "0", **environment}, text=True,
-                                   stdin=subprocess.DEVNULL,
-                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
-        try:
-            output, _ = process.communicate(timeout=SECONDS)
-        except subprocess.TimeoutExpired:
-            launch.end(process, 1)
-            self.fail(f"hangs: {command}")
-        return process.returncode, output
-
-    def refuse(self, sentence, options, ranks=2, program=TRAIN, **environment):
-        code, output = self.start(options, ranks, program, **environment)
-        self.assertNotEqual(code, 0, output)
-        said = [line for line in output.splitlines() if line.startswith("train: ")]
-        self.assertEqual(len(said), 1, output)
-        self.assertRegex(said[0], sentence)
-        self.assertEqual([path.name for path in self.folder.iterdir() if path.name == "x.h5"], [])
+    def refuse(self, sentence, options, ranks=2, **environment):
+        """A single rank runs without the launcher, which takes a second to exit."""
+        self.assert_refused(sentence, *words(SMALL | options), ranks=ranks if ranks > 1 else None, environment=UNCHECKED | environment)
 
     def result(self, options, ranks):
-        code, output = self.start({"trajectory": "", **options}, ranks)
-        self.assertEqual(code, 0, output)
+        arguments = words({**SMALL, "trajectory": "", **options, "out": str(self.folder / "x.h5")})
+        code, _, errors = self.run_train(*arguments, ranks=ranks if ranks > 1 else None, environment=UNCHECKED)
+        self.assertIn(code, (0, [0] * ranks), errors)
         with h5py.File(self.folder / "x.h5", "r") as file:
             bits = {name: file[name][()].tobytes() for name in BITS}
             environment = {name: value.decode() if isinstance(value, bytes) else value for name, value in file["environment"].attrs.items()}
@@ -113,13 +78,13 @@ class Refusals(CudaTest):
     def test_two_ranks_on_one_gpu_with_nccl(self):
         self.refuse("NCCL wants a GPU for each rank, but ranks 0 and 1 share GPU", {"exchange": "nccl"}, SKEWBENCH_CUDA_SHARED_DEVICE="1")
 
-    def test_no_library_of_the_vendor(self):
+    def test_no_cudnn(self):
         self.refuse("--kernels vendor: .*", {"kernels": "vendor"}, ranks=1)
 
     def test_versions_and_names(self):
         for sentence, kernels in (("'conv2d_forwrd'; did you mean 'conv2d_forward'", "hand:conv2d_forwrd=direct"),
                                   ("version of linear_forward .dircet.; did you mean .direct.", "hand:linear_forward=dircet"),
-                                  ("'linear' is no OPERATION=VERSION", "hand:linear"), ("twice", "hand:mix=strided,mix=strided"),
+                                  ("'linear' does not have the form OPERATION=VERSION", "hand:linear"), ("twice", "hand:mix=strided,mix=strided"),
                                   ("versions are missing", "hand:"), ("only hand takes versions", "vendor:mix=strided"),
                                   ("'hnad'", "hnad")):
             self.refuse(sentence, {"kernels": kernels}, ranks=1)
@@ -127,8 +92,9 @@ class Refusals(CudaTest):
     def test_doubles_stay_on_the_host(self):
         self.refuse("quadratics are in double", {"dataset": "quadratics", "model": "quadratics"}, ranks=1)
 
-    def test_the_program_with_nvidias_runtime_says_what_is_missing(self):
-        code, output = self.start({}, 1, BUILD / "bin/train")
+    def test_the_real_cuda_build_reports_a_missing_gpu(self):
+        self.program = BUILD / "bin/train"
+        code, _, output = self.run_train(*words(SMALL), "--out", str(self.out / "x.h5"))
         if code == 0:
             self.skipTest("this machine has a GPU")
         self.assertRegex(output, r"train: --device cuda: (there is no CUDA device|the NVIDIA driver)")

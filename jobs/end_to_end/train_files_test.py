@@ -102,7 +102,7 @@ class OwnImages(FilesTest):
             file.create_dataset("train/images", images.shape, np.uint8, chunks=(5, *SHAPE))[:5] = images[:5]
         self.assert_refused("train/images .* was not written completely", *options)
         self.assert_refused("is not a file", *small(**OWN, dataset=f"file:{self.folder}"))
-        self.assert_refused("a file is named file:PATH", *small(**OWN, dataset=str(path)))
+        self.assert_refused("write a file as file:PATH", *small(**OWN, dataset=str(path)))
         self.assert_refused("x.h5 is a file, not a folder", *small(**OWN, data=str(path)))
         self.assert_refused("none.h5 is missing in /nowhere; .* --data", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2)
 
@@ -166,7 +166,7 @@ class Names(FilesTest):
 
     def test_ranks_with_other_files_are_refused(self):
         own = "file:/proc/self/stat"  # each process reads another one
-        self.assert_refused("rank 1 has other files than rank 0: its case is .*file:stat@", *small(**OWN, dataset=own), ranks=2)
+        self.assert_refused("rank 1 has different files from rank 0: its case is .*file:stat@", *small(**OWN, dataset=own), ranks=2)
 
     def test_a_split_of_own_images_fits_them_wherever_they_are(self):
         write(self.folder / "birds.h5")

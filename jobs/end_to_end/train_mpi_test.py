@@ -1,5 +1,5 @@
-"""Launchers of several MPI libraries: each passes a request to stop on and brings the exit code back, a run goes on under another
-library with the same bits, and a program refuses the launcher of another library than its own."""
+"""Tests several MPI libraries. Each launcher forwards a stop request and returns the exit code, a run resumes under another library with
+the same bits, and the program rejects a launcher from the wrong library."""
 
 import os
 import shutil
@@ -14,9 +14,9 @@ LONG = {**SMALL, "eval-every": "0.25", "epochs": "200", "eval-samples": "8"}
 
 
 class Libraries(RunTest):
-    def test_a_run_goes_on_under_another_library_with_the_same_bits(self):
+    def test_a_run_resumes_under_another_library_with_the_same_bits(self):
         if not os.environ.get("SKEWBENCH_TEST_FULL") or not OTHER.exists():
-            self.skipTest("it needs a second build: make test-full, where both mpicxx.openmpi and mpicxx.mpich are")
+            self.skipTest("needs a second build: run make test-full with both mpicxx.openmpi and mpicxx.mpich installed")
         self.assertNotEqual(*map(launch.mpi_library, (TRAIN, OTHER)))
         undisturbed, out = self.folder / "undisturbed.h5", self.folder / "stopped.h5"
         self.run_train(LONG, 2, undisturbed)

@@ -8,14 +8,14 @@ import h5py
 import numpy as np
 from jobs.end_to_end.train_run_test import SECONDS, SMALL, RunTest, contents
 
-SHARES = np.array([3, 30, 8, 13, 21])
-N, BATCH, RATE, SHAPE = len(SHARES), 4, 0.05, (5, 5, 3)
+SHARDS = np.array([3, 30, 8, 13, 21])
+N, BATCH, RATE, SHAPE = len(SHARDS), 4, 0.05, (5, 5, 3)
 RANDOM = np.random.RandomState(1)
 IMAGES = RANDOM.randint(0, 256, (N, *SHAPE), dtype=np.uint8)
 TEST_LABELS = np.arange(200) % N
 TEST_IMAGES = (0.3 * IMAGES[TEST_LABELS] + RANDOM.uniform(0, 178, (200, *SHAPE))).astype(np.uint8)
 PIXELS = {"-1..1": lambda images: images / 127.5 - 1, "0..1": lambda images: images / 255,
-          "0..255-mean": lambda images: images - np.average(IMAGES, axis=0, weights=SHARES)}
+          "0..255-mean": lambda images: images - np.average(IMAGES, axis=0, weights=SHARDS)}
 RING = sum(np.roll(np.eye(N), shift, axis=0) for shift in (-1, 0, 1)) / 3
 UNMIXED = {"eval-point": "before_mixing", "eval-gossip": "2"}
 
@@ -38,8 +38,8 @@ def gradients(models, pixels="-1..1"):
 
 def scores(models):
     """Test losses and accuracies."""
-    chances = np.array([softmax(x, PIXELS["-1..1"](TEST_IMAGES)) for x in models])
-    return -np.log(chances[:, np.arange(200), TEST_LABELS]).mean(axis=1), (chances.argmax(axis=2) == TEST_LABELS).mean(axis=1)
+    probabilities = np.array([softmax(x, PIXELS["-1..1"](TEST_IMAGES)) for x in models])
+    return -np.log(probabilities[:, np.arange(200), TEST_LABELS]).mean(axis=1), (probabilities.argmax(axis=2) == TEST_LABELS).mean(axis=1)
 
 
 def read(path):
@@ -56,7 +56,7 @@ class Formulas(RunTest):
     def setUpClass(cls):
         super().setUpClass()
         with h5py.File(cls.folder / "images.h5", "w") as file:
-            file["train/images"], file["train/labels"] = IMAGES.repeat(SHARES, axis=0), np.arange(N).repeat(SHARES)
+            file["train/images"], file["train/labels"] = IMAGES.repeat(SHARDS, axis=0), np.arange(N).repeat(SHARDS)
             file["test/images"], file["test/labels"] = TEST_IMAGES, TEST_LABELS
 
     def train(self, changes):
@@ -102,17 +102,17 @@ class Formulas(RunTest):
                 x = got["trajectory"][0]
                 assert_close(got["loss"][1], scores(x - RATE * gradients(x))[0])
 
-    def test_fedavg_by_epochs_with_unequal_shares(self):
+    def test_fedavg_by_epochs_with_unequal_shards(self):
         for momentum in ("keep", "reset"):  # a round has 7.5 steps
             got = self.train({"algorithm": f"fedavg:epochs=2,momentum={momentum}", "topology": "complete", "momentum": "0.5",
                               "momentum-kind": "heavy_ball", "epochs": "6", "eval-every": "2"})
             self.assertEqual(got["samples"].tolist(), [0, 150, 300, 450])
             x, velocity = got["trajectory"][0], 0 * got["trajectory"][0]
             for step in got["step"][1:]:
-                for worker in np.arange(N).repeat(2 * -(-SHARES // BATCH)):
+                for worker in np.arange(N).repeat(2 * -(-SHARDS // BATCH)):
                     velocity[worker] = 0.5 * velocity[worker] + gradient(x[worker], worker)
                     x[worker] -= RATE * velocity[worker]
-                x[:] = np.average(x, axis=0, weights=SHARES)
+                x[:] = np.average(x, axis=0, weights=SHARDS)
                 velocity *= momentum == "keep"
                 assert_close(got["trajectory"][step], x)
 

@@ -1,10 +1,8 @@
-"""What a run of build/bin/train leaves behind, end to end: result files by results/schema.md, the same bits on any number of ranks
-and from --case, bytes counted by hand, a user's quadratics against numpy, DIVERGED, a full disk and a deleted file.
-What it survives: train_restart_test.py."""
+"""Tests the output of build/bin/train end to end: the result schema, the same bits on any number of ranks and from --case, byte counts,
+user-supplied quadratics against NumPy, divergence, a full disk and a deleted file. For restarts, see train_restart_test.py."""
 
 import functools
 import os
-import random
 import re
 import shlex
 import signal
@@ -20,15 +18,15 @@ import numpy as np
 
 ROOT = Path(__file__).resolve().parents[2]
 TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")) / "bin/train"
-SECONDS = 200  # then it hangs; two cores that do four other things took 60 for what takes 2
+SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four other jobs
 
-# Seven workers: a multiple of no number of ranks but one. 84 / (7 * 3) = 4 steps an epoch.
+# Seven workers divide unevenly among the ranks. An epoch has 84 / (7 * 3) = 4 steps.
 SMALL = {"dataset": "synthetic:8x8x1,4,84,40", "model": "mlp", "norm": "none", "workers": "7", "batch": "3", "lr": "0.1",
          "skew": "dirichlet:0.5", "eval-samples": "20", "eval-every": "0.5", "epochs": "2"}
 WORKERS, STEPS, EVALUATIONS = 7, 8, 5
 QUADRATICS = {"dataset": "quadratics", "workers": "5", "epochs": "40", "eval-every": "10", "trajectory": ""}
 
-# What depends on nothing but the case.
+# Datasets that depend only on the case.
 BITS = ("epoch", "step", "samples", "train_loss", "evaluated_samples", "full", "loss", "accuracy", "accuracy_top5", "loss_of_average",
         "accuracy_of_average", "consensus_distance", "payload_bytes")
 
@@ -38,7 +36,7 @@ def words(options):
 
 
 def contents(path, **how):
-    """Every dataset of the root, and its attributes."""
+    """Returns the datasets and the attributes of the root group."""
     with h5py.File(path, "r", **how) as file:
         return {name: item[()] for name, item in file.items() if isinstance(item, h5py.Dataset)}, dict(file.attrs)
 
@@ -53,12 +51,9 @@ class RunTest(unittest.TestCase):
         if not TRAIN.exists():
             raise AssertionError(f"{TRAIN} is not built")
         cls.launcher = launch.find_launcher(TRAIN)
-        cls.folder_of_class = tempfile.TemporaryDirectory()
-        cls.folder = Path(cls.folder_of_class.name)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.folder_of_class.cleanup()
+        folder = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(folder.cleanup)
+        cls.folder = Path(folder.name)
 
     @classmethod
     def start(cls, options, ranks, out, train=(str(TRAIN),), launcher=None, **how):
@@ -81,7 +76,7 @@ class RunTest(unittest.TestCase):
     @classmethod
     @functools.lru_cache(maxsize=None)
     def result(cls, ranks, *changes):
-        """The path of a complete run of SMALL with these (option, value) pairs; run once."""
+        """Runs SMALL with these (option, value) pairs and returns the result's path. Cached."""
         path = cls.folder / f"{ranks}_{len(list(cls.folder.iterdir()))}.h5"
         cls.run_train({**SMALL, **dict(changes)}, ranks, path)
         return path
@@ -112,7 +107,7 @@ class Length(RunTest):
 
 
 class Contents(RunTest):
-    def test_the_file_is_complete_and_by_the_schema(self):
+    def test_the_file_is_complete_and_follows_the_schema(self):
         n, e, r, s = WORKERS, EVALUATIONS, 2, STEPS
         arrays, texts = contents(self.result(r, ("trajectory", "")))
         with h5py.File(self.result(r, ("trajectory", "")), "r") as file:
@@ -240,7 +235,7 @@ class SameBits(RunTest):
         with h5py.File(again, "r") as file, h5py.File(first, "r") as other:
             self.assertEqual(dict(file["config"].attrs), dict(other["config"].attrs))
 
-    def test_another_seed_gives_others(self):
+    def test_another_seed_gives_different_bits(self):
         self.assertNotEqual(contents(self.result(2, ("seed", "2")))[0]["loss"].tobytes(), contents(self.result(2))[0]["loss"].tobytes())
 
 
@@ -302,7 +297,7 @@ class Quadratics(RunTest):
         self.assertEqual(len(arrays["trajectory"]), arrays["step"][-1] + 1)
         self.assertFalse(np.isfinite(arrays["loss"][-1]).all())
 
-    def test_what_diverges_as_published_carries_a_warning(self):
+    def test_as_published_stores_a_warning(self):
         path = self.folder / "as_published.h5"
         output = self.run_train({**QUADRATICS, "algorithm": "choco", "topology": "ring", "codec": "ternary", "as-published": ""}, 2, path)
         with h5py.File(path, "r") as file:
@@ -317,7 +312,7 @@ class Quadratics(RunTest):
 
 
 class Preflight(RunTest):
-    def test_it_keeps_what_it_saw_and_changes_no_bit_and_no_byte(self):
+    def test_its_report_is_stored_and_results_are_unchanged(self):
         path = self.folder / "preflight.h5"
         seen = re.search(r"^preflight: (.*)$", self.run_train({**SMALL, "preflight": ""}, 2, path), re.MULTILINE)[1]
         self.assertRegex(seen, r"^2 ranks on 1 host, same program and data; ring: [\d.]+ KB a message, [\d.]+ \ws a round, [\d.]+ .B/s; "

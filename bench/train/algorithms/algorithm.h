@@ -1,7 +1,7 @@
-// An algorithm: what all workers do in one step. One file each, opened by its update rule and ended by its registration.
+// The interface and registry of training algorithms. Each algorithm is one file, with its update rule first and its registration last.
 //
-// An algorithm is written for the local workers of a rank and is the same program on every rank. What outlives a step it
-// declares in the run's state when it is made (Vectors, LocalStep and the schemes do), and keeps nothing else.
+// Every rank runs the same algorithm code on its local workers. The constructor must declare all data that outlives a step in the state
+// table. Vectors, LocalStep and the schemes do this automatically.
 #pragma once
 
 #include <functional>
@@ -24,61 +24,60 @@ class Algorithm {
   virtual int64_t steps_since_average() const { return 0; }
 };
 
-// What graphs an algorithm runs on; each refuses a topology with the reason.
+// Topology requirements for AlgorithmEntry::runs_on. Each throws if the topology does not meet it.
 void any_graph(const topology::Topology&);
-void one_graph(const topology::Topology&);  ///< the same one at every step, for every coordinate
+void one_graph(const topology::Topology&);  ///< the same graph for all steps and coordinates
 void complete_graph(const topology::Topology&);
 void trees(const topology::Topology&);
-void star(const topology::Topology&);      ///< whose centre is worker 0
-void one_lane(const topology::Topology&);  ///< any that does not send parts of a vector over different graphs
+void star(const topology::Topology&);      ///< centred on worker 0
+void one_lane(const topology::Topology&);  ///< vectors are not split over several graphs
 
-/// What --codec does to an algorithm's messages.
+/// The effect of --codec on an algorithm's messages.
 enum class Codecs {
-  none,         ///< refused: whole models, whose errors would not vanish
-  sums,         ///< each message is shortened; what is lost is lost, or kept where the codec has error feedback
-  differences,  ///< what is lost is part of the next message: the algorithm is its own error feedback
+  none,         ///< rejected: the messages are whole models, whose compression error would not vanish
+  sums,         ///< each message is compressed; the error is discarded unless the codec has error feedback
+  differences,  ///< the error becomes part of the next message, so error feedback is built in
 };
 
-/// A parameter that an algorithm reads anew in every step, so that another one can turn it while training goes on.
+/// A parameter that the algorithm reads in every step, so that a controller such as skewscout can change it during training.
 struct TunableParameter {
   std::string parameter;
-  std::vector<std::string> values;  ///< from the one that sends most to the one that sends least; its default is among them
+  std::vector<std::string> values;  ///< ordered from most to least communication; includes the default
 };
 
-/// All that the suite knows of an algorithm: the command line, --list, case strings and all tests follow from it.
+/// The registration of an algorithm. The command line, --list, case strings and tests are derived from it.
 struct AlgorithmEntry {
-  std::string name;  ///< also its file's
+  std::string name;  ///< must match the file name
   std::string sentence;
   void (*runs_on)(const topology::Topology&);
-  std::string tested_on;  ///< a topology for 3 to 8 workers; what a refusal suggests
+  std::string tested_on;  ///< a topology for 3 to 8 workers, also suggested in errors
   std::vector<Parameter> parameters{};
   const char* before_mixing = nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
-  bool tolerates_message_loss = false;  ///< its source says what a worker does without a message: --drop is refused otherwise
-  bool has_own_weights = false;         ///< it does not average by the topology's mixing weights: --weights is refused
-  bool sends_samples = false;           ///< or what a network makes of them: quadratics, whose samples are functions, are refused
-  double eigenvalues_above = -2;  ///< of symmetric mixing weights; with others training may diverge, and a warning says so. -2: any weights
+  bool tolerates_message_loss = false;  ///< allows --drop; set it if the source defines how to handle a lost message
+  bool has_own_weights = false;         ///< ignores the topology's mixing weights, so --weights is rejected
+  bool sends_samples = false;           ///< sends samples or activations, so quadratics are rejected
+  double eigenvalues_above = -2;        ///< warns unless the mixing matrix is symmetric with all eigenvalues above this; -2: never
   Codecs codecs = Codecs::none;
-  TunableParameter tunable{};  ///< with one, a parameter `over` of another algorithm can name this one
-  std::function<std::unique_ptr<Algorithm>(Context<float>&)> make_float{};  // these two are the registration's
+  TunableParameter tunable{};  ///< if set, another algorithm can wrap this one with its parameter `over`
+  std::function<std::unique_ptr<Algorithm>(Context<float>&)> make_float{};  // both set by Registered
   std::function<std::unique_ptr<Algorithm>(Context<double>&)> make_double{};
 };
 
-/// Every algorithm, by name.
+/// Returns all algorithms, sorted by name.
 const std::vector<AlgorithmEntry>& algorithm_table();
 
-/// The entry and the parameters of "slowmo:every=6"; an unknown name is refused with the nearest.
+/// The parsed form of a name such as "slowmo:every=6". find_algorithm() throws for an unknown name and suggests the nearest.
 struct ChosenAlgorithm {
   const AlgorithmEntry& entry;
-  Parameters parameters;                  ///< those of `below` too, whose knob takes no value but those of its list
-  const AlgorithmEntry* below = nullptr;  ///< the one that its parameter `over` names
+  Parameters parameters;                  ///< includes those of `below`, whose tunable parameter is limited to its list
+  const AlgorithmEntry* below = nullptr;  ///< the algorithm that the parameter `over` names
 };
 ChosenAlgorithm find_algorithm(const std::string& text);
 
-/// Refuses a topology that the algorithm cannot run on, with the reason and one that it can. Returns why training may diverge with its
-/// mixing weights; empty if it need not.
+/// Throws if the algorithm does not support the topology. Returns a warning if its mixing weights may cause divergence, otherwise "".
 std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topology& topology);
 
-/// Refuses a codec that the algorithm does not take, with those that do. Returns why training diverges with it; empty if it need not.
+/// Throws if the algorithm does not support the codec. Returns a warning if the codec causes divergence, otherwise "".
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec);
 
 template <class T>

@@ -1,5 +1,5 @@
-// Every registered algorithm, with every value of its parameters, against its second formula (formulas.h): 20 steps in double
-// on quadratics, 1e-12 of the largest element. What is tested follows from the registration; nothing here lists names.
+// Tests every registered algorithm and parameter value against its reference formula (formulas.h). Each case runs 20 steps on quadratics in
+// double, with a tolerance of 1e-12 of the largest element. The cases are derived from the registrations.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
@@ -8,11 +8,9 @@
 
 #include "bench/train/algorithms/formulas.h"
 #include "bench/train/algorithms/variations.h"
-#include "bench/train/settings/case_string.h"
-#include "bench/train/tasks/make_task.h"
-#include "bench/train/trainer.h"
+#include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
-#include "kernels/base/compare.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train {
 namespace {
@@ -26,8 +24,8 @@ struct Multipliers {
   double lr = 1, decay = 1;
 };
 
-/// f_i(x) = 1/2 |A_i x - b_i|^2 where x lies in two tensors with multipliers of their own, a gap between them. Behind them
-/// a running statistic of one element, whose value on a batch is b_i[0] of its first sample.
+/// f_i(x) = 1/2 |A_i x - b_i|^2, with x split into two tensors that have separate multipliers and a gap between them. A scalar running
+/// statistic follows, whose batch value is b_i[0] of the first sample.
 class TwoTensors : public Task<double> {
  public:
   TwoTensors(const QuadraticsData& data, Multipliers first, Multipliers second) : data_(data) {
@@ -60,7 +58,7 @@ class TwoTensors : public Task<double> {
       }
     return loss;
   }
-  Evaluation evaluate(const double* x, const Batch& batch) override {  // of one sample, however often: a worker has no other
+  Evaluation evaluate(const double* x, const Batch& batch) override {  // a worker has one sample, so the batch repeats it
     std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
     return {static_cast<double>(batch.count) * loss_and_gradient(x, batch, ignored.data()), 0, batch.count};
   }
@@ -70,16 +68,10 @@ class TwoTensors : public Task<double> {
   Layout layout_;
 };
 
-template <class T>
-T* state_of(StateTable& state, const std::string& name, int worker) {
-  const auto array = std::ranges::find(state.arrays(), name, &StateTable::Array::name) - state.arrays().begin();
-  return state.worker<T>(static_cast<int>(array), worker).data();
-}
-
 /// A case on random quadratics whose optima differ between workers.
 struct Problem {
   explicit Problem(const std::string& case_text, double start = 0, Multipliers first = {}, Multipliers second = {})
-      : settings(check_options(from_case_string(case_text))), data(random_quadratics(settings.workers, kDimension, 1, 10, 5)),
+      : settings(parse_case(case_text)), data(random_quadratics(settings.workers, kDimension, 1, 10, 5)),
         task((place_start(start), std::make_shared<TwoTensors>(data, first, second))),
         world{.settings = settings,
               .data = data,
@@ -97,8 +89,8 @@ struct Problem {
     world.x0 = world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
   }
 
-  /// The models of this rank's workers after so many steps, or what else the state has of them by that name, in one row each; the other
-  /// rows stay empty. `of_statistic`: the running statistic instead of the parameters.
+  /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty. With `of_statistic`, a row
+  /// holds the running statistic instead of the parameters.
   Matrix run(int steps, bool of_statistic = false, int64_t* payload_of_first = nullptr, const std::string& name = "x",
              const exchange::Communicator& communicator = *exchange::test_communicator()) {
     const auto dataset = quadratics_dataset(data, "quadratics", "random");
@@ -109,7 +101,7 @@ struct Problem {
     if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
     Matrix rows(static_cast<std::size_t>(settings.workers), 0);
     trainer.context().for_each_worker([&](int i) {
-      const double* x = state_of<double>(trainer.context().state(), name, i);
+      const double* x = Vectors<double>(trainer.context().state(), name)(i);
       Vector& row = rows[static_cast<std::size_t>(i)];
       if (of_statistic) row.push_back(x[task->layout().statistics_begin()]);
       else
@@ -156,13 +148,13 @@ std::string case_of(const AlgorithmEntry& entry, const std::string& algorithm, i
 class EveryAlgorithm : public testing::TestWithParam<std::string> {};
 INSTANTIATE_TEST_SUITE_P(Algorithms, EveryAlgorithm, testing::ValuesIn(algorithm_names()), [](const auto& name) { return name.param; });
 
-// What a batch is made of may depend on time, and the formulas know no other.
+// Batch sizes may depend on the clock, and the formulas model only the time spent waiting for streams.
 constexpr const char* kStreams = "/lr=0.002/stream=uniform:8:40/sample-time=0/latency=0/bandwidth=1e15";
 
-TEST_P(EveryAlgorithm, IsItsFormula) {
+TEST_P(EveryAlgorithm, MatchesItsFormula) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   const auto formula = formulas::table().find(entry.name);
-  if (formula == formulas::table().end()) GTEST_SKIP() << entry.name << " has no second formula in formulas.h yet";
+  if (formula == formulas::table().end()) GTEST_SKIP() << entry.name << " has no reference formula in formulas.h yet";
   constexpr const char* kSchedule = "/lr-schedule=warmup:2,decay:4:0.1";
   for (const auto& [algorithm, options] : cases_to_try(entry, /*with_every_parameter_of_codecs=*/true))
     for (const int workers : {3, 5, 7, 8}) {
@@ -184,7 +176,7 @@ TEST_P(EveryAlgorithm, IsItsFormula) {
     }
 }
 
-TEST(Algorithms, PartsOfScadlesGoTogether) {  // most of its parameters mean something beside another one only
+TEST(Algorithms, ScadlesParametersWorkTogether) {  // most of them have an effect only in combination
   for (const char* parts :
        {"cap=1000", "delta=0.6,share=0.3", "delta=0.5,form=code", "cap=9,buffer=truncated,sharers=0.4,shared=0.3,delta=0.7,form=code",
         "batch=arrived,buffer=truncated,sharers=0.6"}) {
@@ -202,7 +194,7 @@ TEST(Algorithms, PartsOfScadlesGoTogether) {  // most of its parameters mean som
 
 TEST(Algorithms, PushSumNeedsNoDoublyStochasticWeights) {
   AlgorithmEntry entry = find_algorithm("sgp").entry;
-  for (const char* graph : {"star", "binary_tree"}) {  // whose workers have different numbers of receivers, so that its weights are not 1
+  for (const char* graph : {"star", "binary_tree"}) {  // out-degrees differ, so the push-sum weights are not 1
     entry.tested_on = graph;
     for (const char* options : {"0.03/lr=0.05", "0/drop=0.2"}) {
       Problem problem(case_of(entry, "sgp", 7, options), 3);
@@ -211,11 +203,11 @@ TEST(Algorithms, PushSumNeedsNoDoublyStochasticWeights) {
   }
 }
 
-TEST_P(EveryAlgorithm, AveragesByTheMixingWeightsOrRefusesThem) {
+TEST_P(EveryAlgorithm, UsesOrRejectsMixingWeights) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   const std::string lazy = case_of(entry, entry.name, 8, "0/weights=lazy");
   if (entry.has_own_weights) {
-    EXPECT_THROW(check_options(from_case_string(lazy)), Error);
+    EXPECT_THROW(parse_case(lazy), Error);
   } else {
     EXPECT_NE(Problem(lazy, 3).run(3), Problem(case_of(entry, entry.name, 8, "0"), 3).run(3));
   }
@@ -246,11 +238,11 @@ TEST(Algorithms, MixedStatisticsAreAveragedLikeParameters) {
   }
 }
 
-// Two tensors of 7 and 3 doubles, one step, 7 others. An index has 4 bytes, and a message whole doubles.
-TEST(Algorithms, WhatChangedMostIsSentInAsManyBytesAsItTakes) {
+// One step with tensors of 7 and 3 doubles and 7 receivers. An index has 4 bytes, and messages are padded to whole doubles.
+TEST(Algorithms, SparseMessagesHaveTheExpectedSize) {
   for (const auto& [algorithm, doubles] : {std::pair{"dgc:share=0.5,stage=0", 4 + 2},           // 3 and 1, with 4 indices
                                            {"dgc:form=official,share=0.5,stage=0", 4 + 3 + 2},  // 4, and all of a bias without indices
-                                           {"gaia:threshold=0", 32},                            // everything, as it lies
+                                           {"gaia:threshold=0", 32},                            // the whole flat vector
                                            {"gaia:threshold=1e30", 0}}) {
     Problem problem(case_of(find_algorithm(algorithm).entry, algorithm, 8, "0"), 3);
     int64_t payload = 0;
@@ -259,7 +251,7 @@ TEST(Algorithms, WhatChangedMostIsSentInAsManyBytesAsItTakes) {
   }
 }
 
-/// Gossip moves models, not their mean, whatever a codec loses: the mean of x takes the mean of the local steps.
+/// Gossip preserves the mean model despite compression error, so the mean moves by the mean of the local steps.
 TEST(Algorithms, ChocoKeepsTheMeanWithEveryCodec) {
   const AlgorithmEntry& entry = find_algorithm("choco").entry;
   for (const auto& [algorithm, options] : cases_to_try(entry)) {
@@ -283,9 +275,9 @@ double largest_distance(const Matrix& x, const Vector& optimum) {
   return largest;
 }
 
-TEST(Algorithms, HeterogeneityLeavesABiasInGossipAlone) {
-  // The same constant rate, long enough for all to stand still. Each worker's own optimum is about zeta away from the
-  // common one, zeta = 1: gossip stays off by a sizable part of lr zeta / gap, the others by rounding.
+TEST(Algorithms, HeterogeneityBiasesOnlyPlainGossip) {
+  // All algorithms run to convergence at the same constant rate. Each worker's optimum is about zeta = 1 from the common one. Gossip keeps
+  // an error of the order of lr zeta / gap; the others reach rounding error.
   const auto error = [](const std::string& name) {
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.1/momentum=0"));
     return largest_distance(problem.run(3000), quadratics_optimum(problem.data));
@@ -294,10 +286,10 @@ TEST(Algorithms, HeterogeneityLeavesABiasInGossipAlone) {
   for (const char* name : {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg"}) EXPECT_LT(error(name), 1e-9) << name;
 }
 
-TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so nothing but gradients moves the mean of all models
+TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
   for (const std::string name : {"d2", "d2:form=slope", "gradient_tracking", "gradient_tracking:form=qg"}) {
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.05/lr-schedule=warmup:2,decay:4:0.1"), 3);
-    Vector sum(2 * kDimension);  // of the corrections, then of their moduli
+    Vector sum(2 * kDimension);  // the corrections, then their absolute values
     for (const Vector& row : problem.run(20, false, nullptr, "correction"))
       for (std::size_t k = 0; k < row.size(); ++k) sum[k] += row[k], sum[kDimension + k] += std::fabs(row[k]);
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sum.data(), 2 * kDimension, MPI_DOUBLE, MPI_SUM, exchange::test_communicator()->handle()));
@@ -305,17 +297,16 @@ TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so nothing but gradi
   }
 }
 
-TEST(Algorithms, CorrectionsOfD2AddUpNoBiasOfRounding) {
-  const Settings settings =
-      check_options(from_case_string("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0"));
+TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
+  const Settings settings = parse_case("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0");
   const CaseData data = load_case(settings);
   Trainer<float> trainer(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
   for (int step = 0; step < 1000; ++step) trainer.step(0);
-  auto& run = trainer.context();
-  double corrections = 0, models = 0;  // squares of the means' lengths, times 64
-  for (std::size_t k = 0; k < static_cast<std::size_t>(run.layout().statistics_begin()); ++k) {
+  auto& ctx = trainer.context();
+  double corrections = 0, models = 0;  // 64 times the squared norms of the means
+  for (std::size_t k = 0; k < static_cast<std::size_t>(ctx.layout().statistics_begin()); ++k) {
     double correction = 0, x = 0;
-    run.for_each_worker([&](int i) { correction += state_of<float>(run.state(), "correction", i)[k], x += run.x(i)[k]; });
+    ctx.for_each_worker([&](int i) { correction += Vectors<float>(ctx.state(), "correction")(i)[k], x += ctx.x(i)[k]; });
     corrections += correction * correction;
     models += x * x;
   }
@@ -324,8 +315,7 @@ TEST(Algorithms, CorrectionsOfD2AddUpNoBiasOfRounding) {
 
 TEST(Algorithms, EigenvaluesAtTheLimitOfD2GiveAWarning) {
   const auto warning = [](const std::string& topology, const std::string& algorithm, const std::string& options = "") {
-    return check_options(from_case_string("train:quadratics/quadratics/none/" + topology + "/iid/" + algorithm + "/seed1" + options))
-        .warning;
+    return parse_case("train:quadratics/quadratics/none/" + topology + "/iid/" + algorithm + "/seed1" + options).warning;
   };
   EXPECT_NE(warning("ring/n8", "d2").find("go down to -0.3333; with --weights lazy none is negative"), std::string::npos)
       << warning("ring/n8", "d2");
@@ -333,16 +323,11 @@ TEST(Algorithms, EigenvaluesAtTheLimitOfD2GiveAWarning) {
   EXPECT_EQ(warning("ring/n7", "d2") + warning("ring/n8", "d2", "/weights=lazy") + warning("ring/n8", "d_psgd"), "");
 }
 
-TEST(Algorithms, NamesComeWithTheNearest) {
-  try {
-    find_algorithm("d_pgsd");
-    FAIL() << "accepted";
-  } catch (const Error& error) {
-    EXPECT_NE(std::string(error.what()).find("did you mean 'd_psgd'"), std::string::npos) << error.what();
-  }
+TEST(Algorithms, UnknownNamesSuggestTheNearest) {
+  EXPECT_NE(test_arrays::refusal([] { find_algorithm("d_pgsd"); }).find("did you mean 'd_psgd'"), std::string::npos);
 }
 
-TEST(Algorithms, ATopologyThatDoesNotFitIsRefusedWithOneThatDoes) {
+TEST(Algorithms, UnsupportedTopologiesAreRejected) {
   for (const auto& [algorithm, topology, workers] : {std::tuple{"relaysgd", "ring", 4},
                                                      {"relaysgd", "complete", 3},
                                                      {"all_reduce_sgd", "ring", 4},

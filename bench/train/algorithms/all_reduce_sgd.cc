@@ -1,9 +1,9 @@
 // SGD with the exact mean gradient, the reference without decentralization:
 //   g   = 1/n sum_i g_i(x_i)       in worker order (comm/all_reduce)
-//   x_i = sgd_step(x_i, g)         all workers the same, so x and its momentum stay equal on all of them
+//   x_i = sgd_step(x_i, g)         identical on all workers, so models and momenta stay equal
 //
-// With --codec, g is the mean of what the codec says of g_i, or of g_i and what it has not said yet (comm/compressed). The learning rate
-// is not part of what is kept, as in epfml/powersgd; in EF-SGD's algorithm 1 (Karimireddy et al. 2019) it is.
+// With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed). The residual excludes the
+// learning rate, as in epfml/powersgd. Algorithm 1 of EF-SGD (Karimireddy et al. 2019) includes it.
 //
 // epfml/relaysgd averages the parameters after local steps instead, which is the same rule in exact arithmetic.
 #include "bench/train/algorithms/algorithm.h"
@@ -23,7 +23,7 @@ struct AllReduceSgd : Algorithm {
     ctx.for_each_worker([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
     const T* average = mean.of(gradient);
     ctx.for_each_worker([&](int i) {
-      ctx.copy(average, gradient(i), ctx.exchanged());  // behind it: the worker's own batch statistics
+      ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
       local.update(i, gradient(i), ctx.x(i));
     });
   }

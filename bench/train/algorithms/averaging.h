@@ -1,4 +1,4 @@
-// What workers agree on besides gossip (context.h), in one call each: RelaySum on a tree, the exact mean of all.
+// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers. Gossip is in context.h.
 #pragma once
 
 #include <optional>
@@ -11,14 +11,14 @@
 
 namespace skewbench::train {
 
-/// RelaySum averaging on a tree: every worker's value arrives once, as old as it is far (comm/relaysum/relaysum.h).
+/// RelaySum averaging on a tree. Every worker's value arrives exactly once, delayed by its distance (comm/relaysum/relaysum.h).
 template <class T>
 class RelayAverage {
  public:
   explicit RelayAverage(Context<T>& ctx) : ctx_(ctx), relay_(ctx.exchange(), ctx.exchanged()) {}
 
-  /// prepare(i) writes source(i); then destination(i) <- the mean of all values, with reference(i) for those that have not
-  /// arrived: null for zero; without a reference the mean is of those that have.
+  /// Calls prepare(i) to write source(i), then sets destination(i) to the mean of all values. reference(i) replaces missing values (null
+  /// means zero). Without a reference, the mean covers only the values that have arrived.
   template <class Prepare>
   void average(Prepare prepare, const Vectors<T>& source, const Vectors<T>& destination, const exchange::VectorOf<const T>& reference) {
     ctx_.exchange().overlap(ctx_.exchange().rounds(), prepare, [&] { relay_.begin(source); }, [&] { relay_.end(destination, reference); });
@@ -30,7 +30,7 @@ class RelayAverage {
   relaysum::RelaySum<T> relay_;
 };
 
-/// With a codec every worker's message goes to all others, on a complete graph, and all decode and add up the same ones.
+/// The mean by all-reduce. With a codec, each worker sends its message to all others, and every rank decodes and sums them.
 template <class T>
 class MeanOfAll {
  public:
@@ -47,16 +47,16 @@ class MeanOfAll {
     for (int j = 0; j < ctx.workers(); ++j) row.worker.push_back(j);
   }
 
-  /// sum_j weight[j] source(j), over all workers: ctx.exchanged() elements, the rank's until the next call. Not with a codec.
+  /// Returns sum_j weight[j] source(j) over all workers: ctx.exchanged() elements, valid until the next call. Throws with a codec.
   const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
-    REQUIRE(all_reduce_, "what {} says are means, not weighted sums", ctx_.hyper().codec.spelling());
+    REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.spelling());
     return all_reduce_->combine(weight, source);
   }
   /// 1/n sum_j source(j).
   const T* of(const Vectors<T>& source) {
     if (all_reduce_) return of(source, weight_);
     compressed_->run(/*phase=*/0, source);
-    ctx_.memory().zero(sum_.data(), ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
+    ctx_.zero(sum_.data(), ctx_.exchanged());
     compressed_->add({{for_one_, [this](int) { return sum_.data(); }}});
     return sum_.data();
   }
@@ -66,7 +66,7 @@ class MeanOfAll {
   std::vector<double> weight_;
   std::optional<all_reduce::AllReduce<T>> all_reduce_;
   std::optional<compressed::Compressed<T>> compressed_;
-  topology::MixingMatrix for_one_;  // the rank's first worker hears for all of them
+  topology::MixingMatrix for_one_;  // only the rank's first worker decodes; the others share its sum
   Buffer<T> sum_;
 };
 

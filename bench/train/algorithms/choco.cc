@@ -1,7 +1,7 @@
 // CHOCO-SGD, gossip of compressed differences. Every worker i keeps an estimate of its model that all its neighbours know, hat_i, and
 // s_i = sum_j w_ij hat_j:
 //   h_i = sgd_step(x_i)
-//   x_i = h_i + step (s_i - hat_i)                                        order=gossip_first: with the estimates of the step before
+//   x_i = h_i + step (s_i - hat_i)                                        order=gossip_first: with the estimates of the previous step
 //   q_i = C(x_i - hat_i) to the neighbours;  hat_i += q_i;  s_i += sum_j w_ij q_j
 // order=compress_first: q_i = C(h_i - hat_i) and the estimates come first, x_i from them.
 //
@@ -33,7 +33,7 @@ struct Choco : Algorithm {
     ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i), ctx.exchanged()); });
   }
 
-  void tell() {
+  void send_differences() {
     ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i), ctx.exchanged()); });
     messages.run(/*phase=*/0, difference);
     messages.add({{weights, sum}, {own, hat}});
@@ -43,7 +43,7 @@ struct Choco : Algorithm {
     const bool gossip_first = ctx.parameters().word("order") == "gossip_first";
     ctx.for_each_worker([&](int i) { local.take(i, ctx.x(i)); });
     if (gossip_first) gossip();
-    tell();
+    send_differences();
     if (!gossip_first) gossip();
   }
 };
@@ -53,11 +53,9 @@ const Registered<Choco> choco{
      .sentence = "local SGD step, then gossip of compressed differences (Koloskova et al. 2019)",
      .runs_on = one_graph,
      .tested_on = "ring",
-     .parameters = {{"step", "0.5", "(0, 1]",
-                     "of the gossip; the more a codec loses, the smaller (published: 0.04 for top_k, 0.45 for sign)"},
-                    {"order", "gossip_first", "gossip_first | compress_first",
-                     "as in the authors' programs, or as in the paper (as recalled)"},
-                    {"hats", "zero", "zero | initial", "where the estimates start"}},
+     .parameters = {{"step", "0.5", "(0, 1]", "gossip step size, smaller for lossier codecs (published: 0.04 for top_k, 0.45 for sign)"},
+                    {"order", "gossip_first", "gossip_first | compress_first", "order of the authors' code, or of the paper (as recalled)"},
+                    {"hats", "zero", "zero | initial", "initial value of the estimates"}},
      .codecs = Codecs::differences}};
 
 }  // namespace skewbench::train

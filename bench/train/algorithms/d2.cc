@@ -1,11 +1,11 @@
-// D2, gossip with a correction for what the workers' different data do to it:
+// D2, gossip with a correction for data heterogeneity:
 //   h_i = sgd_step(x_i)
 //   x_i = sum_j w_ij (h_j + c_j)
 //   c_i = x_i - h_i                         the corrections' sum is 0
 // Tang et al., "D2: Decentralized training over decentralized data", ICML 2018: x = W (2 x - x' - lr (g - g')), ' being the step before.
-// Three codes do that with a constant rate lr and, when it becomes q times what it was, differ in the c_i that they use:
-//   update       c_i                        epfml/relaysgd algorithms.py d2, the one of published runs; also with local momentum
-//   difference   c_i + (1 - q) (h'_i - x'_i)    epfml/quasi-global-momentum decentralized_d2.py: both gradients times the present rate
+// Three implementations agree at a constant learning rate. When the rate changes by a factor q, they use different c_i:
+//   update       c_i                        epfml/relaysgd algorithms.py d2, used in published runs; also with local momentum
+//   difference   c_i + (1 - q) (h'_i - x'_i)    epfml/quasi-global-momentum decentralized_d2.py: both gradients times the current rate
 //   slope        q c_i                      decentralized_d2_v1.py there: differences of models are divided by the rate that made them
 // W needs eigenvalues above -1/3; with --weights lazy, (W + I) / 2, it is exact diffusion.
 #include <cmath>
@@ -17,9 +17,9 @@ namespace skewbench::train {
 
 namespace {
 
-/// The topology's weights, for floats in 12 bits each. The corrections add up what rounding does to the mean of all models, and a float
-/// times 1/3 is rounded with a bias: 2e-8 of the model a step, which made an MLP's 43 % longer in 6,000 steps. With fewer bits in the
-/// weight a product is rounded up as often as down, and rows sum to 1 exactly.
+/// Returns the mixing weights, truncated to 12 bits for float. The corrections accumulate the rounding error of the mean model, and
+/// multiplying a float by 1/3 rounds with a bias: 2e-8 of the model per step, which grew an MLP's norm by 43 % in 6,000 steps. With shorter
+/// weights, products round up as often as down and rows sum to exactly 1.
 template <class T>
 std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology) {
   std::vector<topology::MixingMatrix> weights = topology.weights;
@@ -69,12 +69,12 @@ struct D2 : Algorithm {
 };
 
 const Registered<D2> d2{{.name = "d2",
-                         .sentence = "gossip with a correction for what different data do to it (Tang et al. 2018)",
+                         .sentence = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
                          .runs_on = any_graph,
                          .tested_on = "ring",
                          .parameters = {{"form", "update", "update | difference | slope",
-                                         "what a change of the learning rate does to the correction: nothing, as in published runs; the "
-                                         "other two were published without momentum"}},
+                                         "effect of a learning rate change on the correction; update (none) matches published runs, the "
+                                         "others were published without momentum"}},
                          .tolerates_message_loss = true,
                          .eigenvalues_above = -1. / 3}};
 

@@ -1,4 +1,4 @@
-// D-PSGD, adapt then combine:
+// D-PSGD: each worker takes a local SGD step, then averages its model with its neighbours (adapt, then combine).
 //   h_i = sgd_step(x_i)            local, with the worker's own momentum, or none
 //   x_i = sum_j w_ij h_j           over i and its in-neighbours
 //
@@ -17,6 +17,8 @@ struct DPsgd : Algorithm {
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
 
   void step() override {
+    // The local step is a callback so that computation overlaps communication. average() first calls it for the workers that send to
+    // other ranks, starts their messages, and calls it for the remaining workers while the messages are in flight.
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
   }
 };

@@ -1,17 +1,17 @@
-// Samples travel instead of gradients, and one learner, worker 0 of a star, computes for all:
-//   q_i = the worker's batch b_i in `bits` bits a value                       up, with its labels
+// Workers send quantised samples instead of gradients. A parameter server, worker 0 of a star, computes all gradients:
+//   q_i = the worker's batch b_i at `bits` bits per value                     uplink, with the labels
 //   g   = 1/n sum_i grad f(x; q_i)                                            on worker 0
-//   x   = sgd_step(x, g)                                                      down, as it is, to all
-// --codec C: workers compute, too, and send C(grad f(x; b_i) - grad f(x; q_i)), whose mean is added to g.
-// select s < 1: a sample of loss l, where the batch's mean loss is m, is sent with probability p = min(1, s (1 + l/m) / 2), and counts 1/p.
-// cache=on: worker 0 keeps what it has got, and a sample that comes again is its number.
+//   x   = sgd_step(x, g)                                                      broadcast uncompressed
+// --codec C: workers also compute and send C(grad f(x; b_i) - grad f(x; q_i)), whose mean is added to g.
+// select s < 1: a sample with loss l in a batch with mean loss m is sent with probability p = min(1, s (1 + l/m) / 2) and weight 1/p.
+// cache=on: worker 0 caches the samples, and a repeated sample is sent as its index.
 //
-// Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv 2012.07913. ONLY ITS ABSTRACT WAS AT HAND: samples
-// travel quantised, a compressed difference to the true gradient may follow, samples are chosen by importance. Levels (sample_messages.h),
-// probabilities, protocol and cache are ours: this reproduces no number of the paper.
+// Hanna, Ezzeldin, Fragouli, Diggavi, "Quantizing data for distributed learning", arXiv 2012.07913. ONLY THE ABSTRACT WAS AVAILABLE. It
+// describes quantised samples, an optional compressed gradient correction and importance sampling. The levels (sample_messages.h),
+// probabilities, protocol and cache are ours, so this reproduces none of the paper's numbers.
 //
-// Only worker 0 sees batches, so running statistics are its own (means over the quantised batches, one a worker), and travel with the
-// model even where others keep theirs. Choice by importance would bias them: it wants a network without.
+// Worker 0 computes the running statistics as means over the workers' quantised batches, and always broadcasts them with the model.
+// Importance sampling would bias them, so it requires a network without running statistics.
 #include <numeric>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -25,11 +25,9 @@ template <class T>
 struct DataQuantization : Algorithm {
   explicit DataQuantization(Context<T>& c) : ctx(c) {
     REQUIRE(share == 1 || ctx.layout().statistics_begin() == ctx.layout().size(),
-            "data_quantization:select={} would take running statistics of chosen samples: choose --norm group or none", share);
-    REQUIRE(
-        !has_cache || !ctx.feed().changes_samples(),
-        "data_quantization:cache=on keeps samples as the training set has them; --augment, a skew of features and cutting larger images "
-        "to size change them");
+            "data_quantization:select={} would bias the running statistics; use --norm group or none", share);
+    REQUIRE(!has_cache || !ctx.feed().changes_samples(),
+            "data_quantization:cache=on needs unmodified samples, so it excludes --augment, feature skew and cropped images");
   }
   Context<T>& ctx;
   const partitions::Dataset& data = ctx.feed().dataset();
@@ -57,7 +55,7 @@ struct DataQuantization : Algorithm {
     });
     ctx.exchange().run(/*phase=*/0, {up});
     T* const gradient = sum(ctx.first());
-    ctx.memory().zero(gradient, ctx.layout().size() * static_cast<int64_t>(sizeof(T)));
+    ctx.zero(gradient, ctx.layout().size());
     if (sends_difference) server.reduce(difference, gradient);
     for (int j = 0; server.is_here() && j < ctx.workers(); ++j) {
       const exchange::Slice message =
@@ -76,11 +74,11 @@ struct DataQuantization : Algorithm {
     Batch batch = received.batch();
     batch.worker = sender, batch.before = ctx.step() * ctx.hyper().batch;
     if (batch.count > 0) return ctx.loss_and_gradient(worker, ctx.x(worker), batch, gradient);
-    ctx.memory().zero(gradient, ctx.layout().size() * static_cast<int64_t>(sizeof(T)));
+    ctx.zero(gradient, ctx.layout().size());
     return 0;
   }
 
-  /// Of a batch, with weights of which the mean over the chosen is without bias that over the batch.
+  /// Samples a batch by importance. The weights make the mean over the selection an unbiased estimate of the batch mean.
   Samples chosen(int worker, const Batch& batch) {
     std::vector<double> loss;
     for (int64_t k = 0; k < batch.count; ++k)
@@ -103,12 +101,12 @@ struct DataQuantization : Algorithm {
 
 const Registered<DataQuantization> data_quantization{
     {.name = "data_quantization",
-     .sentence = "samples in a few bits a value go to one learner, its model comes back (after the abstract of Hanna et al. 2020)",
+     .sentence = "workers send quantised samples to a server, which broadcasts its model (from the abstract of Hanna et al. 2020)",
      .runs_on = star,
      .tested_on = "star",
-     .parameters = {{"bits", "4", "1 | 2 | 3 | 4 | 5 | 6 | 7 | 8", "for each value of a sample"},
-                    {"select", "1", "(0, 1]", "share of the samples that is sent, the likelier the larger their loss; 1: all"},
-                    {"cache", "off", "off | on", "a sample that was sent before goes as its number"}},
+     .parameters = {{"bits", "4", "1 | 2 | 3 | 4 | 5 | 6 | 7 | 8", "bits per sample value"},
+                    {"select", "1", "(0, 1]", "fraction of the samples to send, preferring those with a high loss"},
+                    {"cache", "off", "off | on", "send a repeated sample as its index"}},
      .has_own_weights = true,
      .sends_samples = true,
      .codecs = Codecs::sums}};

@@ -1,14 +1,11 @@
-// Quantised samples against the same rule in one process, written again with softmax regression in double; against gradients under the same
-// protocol; bytes by hand.
+// Tests data_quantization against a softmax regression reference in double, against central_sgd, and against byte counts by hand.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
 #include <cmath>
 
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
-#include "kernels/base/compare.h"
 #include "kernels/base/random.h"
 
 namespace skewbench::train {
@@ -16,24 +13,24 @@ namespace {
 
 using Vector = std::vector<double>;
 
-constexpr int kWorkers = 5, kValues = 36, kClasses = 3, kBatch = 12, kSteps = 6;  // every worker has as many samples
+constexpr int kWorkers = 5, kValues = 36, kClasses = 3, kBatch = 12, kSteps = 6;  // a batch is a whole shard
 constexpr double kRate = 0.1, kMomentum = 0.5, kDecay = 0.01;
 
 Settings settings_of(const std::string& algorithm, const std::string& model = "logistic/none", const std::string& codec = "none",
                      const std::string& optimizer = "/lr=0.1/momentum=0.5/weight-decay=0.01") {
-  return check_options(from_case_string("train:synthetic:6x6x1,3,60,20/" + model + "/star/n5/label:60/" + algorithm +
-                                        "/seed2/batch=12/codec=" + codec + optimizer));
+  return parse_case("train:synthetic:6x6x1,3,60,20/" + model + "/star/n5/label:60/" + algorithm + "/seed2/batch=12/codec=" + codec +
+                    optimizer);
 }
 
 Outcome outcome_of(const Settings& settings) {
-  return train(settings, load_case(settings), *exchange::test_communicator(), {.steps = kSteps, .evaluate = false});
+  return train(settings, *exchange::test_communicator(), {.steps = kSteps, .evaluate = false});
 }
 
-/// Softmax regression: weights and the bias of each class, one behind the other.
+/// Softmax regression. x holds the weights and then the bias of each class.
 struct Regression {
   Vector x = Vector(kClasses * (kValues + 1));
 
-  /// Loss on a sample, whose last value is 1; weight times its gradient is added to g.
+  /// Returns the loss on a sample whose last value is 1, and adds its weighted gradient to g.
   double learn(const Vector& sample, int label, double weight, Vector& g) const {
     Vector score(kClasses);
     double sum = 0;
@@ -52,7 +49,7 @@ Vector formula(const Settings& settings, int bits, double select) {
   const CaseData data = load_case(settings);
   StateTable state(0, kWorkers);
   DataFeed feed(data.dataset, data.partition, state, settings.hyper.seed, {});
-  const auto seen = [&](const std::byte* values, int in_bits) {  // by the network
+  const auto seen = [&](const std::byte* values, int in_bits) {  // the network's input
     Vector sample;
     const double step = 255 / (std::exp2(in_bits) - 1);
     for (int e = 0; e < kValues; ++e)
@@ -88,7 +85,7 @@ Vector formula(const Settings& settings, int bits, double select) {
   return model.x;
 }
 
-TEST(DataQuantization, IsItsFormula) {
+TEST(DataQuantization, MatchesItsFormula) {
   for (const auto& [algorithm, codec, bits, select] : {std::tuple{"data_quantization:bits=1", "none", 1, 1.0},
                                                        {"data_quantization:bits=2", "none", 2, 1.0},
                                                        {"data_quantization:bits=3", "none", 3, 1.0},
@@ -96,7 +93,7 @@ TEST(DataQuantization, IsItsFormula) {
                                                        {"data_quantization:bits=2,select=0.5", "none", 2, 0.5},
                                                        {"data_quantization:bits=2,cache=on", "none", 2, 1.0},
                                                        {"data_quantization:bits=2,select=0.5,cache=on", "none", 2, 0.5},
-                                                       {"data_quantization:bits=1", "top_k:share=1", 8, 1.0},  // all of the difference
+                                                       {"data_quantization:bits=1", "top_k:share=1", 8, 1.0},  // exact correction
                                                        {"data_quantization:bits=1,select=0.3", "top_k:share=1", 8, 1.0}}) {
     SCOPED_TRACE(std::string(algorithm) + " " + codec);
     const Settings settings = settings_of(algorithm, "logistic/none", codec);
@@ -110,35 +107,32 @@ TEST(DataQuantization, IsItsFormula) {
   }
 }
 
-TEST(DataQuantization, EightBitsLoseNothing) {  // to the bit: the learner computes what the workers would have sent it
+TEST(DataQuantization, EightBitsLoseNothing) {  // the server computes exactly the gradients that the workers would have sent
   for (const char* model : {"logistic/none", "mlp/none"}) {
     const Outcome samples = outcome_of(settings_of("data_quantization:bits=8", model)),
                   gradients = outcome_of(settings_of("central_sgd", model));
-    for (std::size_t k = 0; k < samples.x.size(); ++k) {
-      const Comparison same = compare_bits(std::span(samples.x[k]), std::span(gradients.x[k]));
-      EXPECT_TRUE(same.ok) << model << ", worker " << k + static_cast<std::size_t>(samples.first) << ": " << same.summary;
-    }
-    EXPECT_EQ(samples.payload[0], gradients.payload[0]) << "the way down";
+    expect_same_models(samples, gradients);
+    EXPECT_EQ(samples.payload[0], gradients.payload[0]) << "downlink";
   }
 }
 
-TEST(DataQuantization, WorkersSendSamplesAndTheLearnerItsModel) {
+TEST(DataQuantization, WorkersSendSamplesAndTheServerItsModel) {
   for (const int bits : {1, 5, 8}) {
     const Outcome outcome = outcome_of(settings_of("data_quantization:bits=" + std::to_string(bits)));
     const int64_t up = (12 * (36 * bits + 2) + 7) / 8;  // 3 classes in 2 bits
-    const int64_t down = 4 * 4 * 128;                   // floats to 4 workers: 108 weights and 3 biases, in steps of 16
+    const int64_t down = 4 * 4 * 128;                   // floats to 4 workers: 108 weights and 3 biases, padded to 16
     EXPECT_EQ(outcome.payload, (std::vector<int64_t>{kSteps * down, kSteps * up, kSteps * up, kSteps * up, kSteps * up}));
   }
 }
 
-TEST(DataQuantization, ASampleCostsOnce) {
-  const Outcome outcome = outcome_of(settings_of("data_quantization:bits=8,cache=on"));  // each batch is the worker's whole share
-  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8, later = 12 * (1 + 7) / 8;       // 60 numbers take 7 bits, the least
+TEST(DataQuantization, ACachedSampleIsSentOnce) {
+  const Outcome outcome = outcome_of(settings_of("data_quantization:bits=8,cache=on"));  // each batch is the worker's whole shard
+  const int64_t first = (12 * (1 + 2 + 36 * 8) + 7) / 8, later = 12 * (1 + 7) / 8;       // 60 indices take the minimum of 7 bits
   for (int i = 1; i < kWorkers; ++i) EXPECT_EQ(outcome.payload[static_cast<std::size_t>(i)], first + (kSteps - 1) * later);
 }
 
-/// The mean of many steps from one point is the step with all samples, to what its spread allows.
-TEST(DataQuantization, WeightsOfChosenSamplesLeaveNoBias) {
+/// The mean of many sampled steps from one point equals the step with all samples, within the sampling error.
+TEST(DataQuantization, ImportanceSamplingIsUnbiased) {
   const auto steps_of = [](const std::string& algorithm, int count) {
     const Settings settings = settings_of(algorithm, "logistic/none", "none", "/lr=1/momentum=0/weight-decay=0");
     const CaseData data = load_case(settings);
@@ -168,13 +162,13 @@ TEST(DataQuantization, WeightsOfChosenSamplesLeaveNoBias) {
   EXPECT_LT(distance, 4 * variance / kCount);
 }
 
-TEST(DataQuantization, WhatMakesNoSenseIsRefused) {
+TEST(DataQuantization, RejectsInvalidCombinations) {
   EXPECT_THROW(settings_of("data_quantization:bits=17"), Error);
-  EXPECT_THROW(check_options(from_case_string("train:quadratics/quadratics/none/star/n5/iid/data_quantization/seed1")), Error);
-  EXPECT_THROW(check_options(from_case_string("train:fashion_mnist/lenet/group/ring/n5/iid/data_quantization/seed1")), Error);
+  EXPECT_THROW(parse_case("train:quadratics/quadratics/none/star/n5/iid/data_quantization/seed1"), Error);
+  EXPECT_THROW(parse_case("train:fashion_mnist/lenet/group/ring/n5/iid/data_quantization/seed1"), Error);
   const Settings settings =
-      check_options(from_case_string("train:synthetic:12x12x1,3,60,20/lenet/batch/star/n5/iid/data_quantization:select=0.5/seed1/batch=3"));
-  EXPECT_THROW(train(settings, load_case(settings), *exchange::test_communicator()), Error);
+      parse_case("train:synthetic:12x12x1,3,60,20/lenet/batch/star/n5/iid/data_quantization:select=0.5/seed1/batch=3");
+  EXPECT_THROW(train(settings, *exchange::test_communicator()), Error);
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Deep gradient compression: the largest coordinates of what has gathered, with momentum gathered too.
+// Deep gradient compression: sends the largest coordinates of the accumulated updates, with momentum correction.
 // form=quagmire, all tensors alike:
-//   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                  x_i itself moves by what is sent alone
+//   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                  only sent coordinates move x_i
 //   S_i = the max(1, floor(share n)) largest |v_i| of each tensor of n
 //   x_i = x_i + sum_j v_j on S_j,  v_i = m_i = 0 on S_i           m_i: the step's momentum, unless masking=off
 // form=official:
@@ -8,10 +8,10 @@
 //   S_i = the ceil(share n) largest |v_i| of each weight tensor, and all of biases and norms, whose m_i is not masked
 //   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j),  v_i = m_i = 0 on S_i           e_i: weight decay, with a momentum of its own
 //
-// Lin et al., ICLR 2018. quagmire: as Hsieh et al. (ICML 2020) run it, kevinhsieh/non_iid_dml, src/server/tablet-server.cpp, with tensors
-// in place of its slices of tables; updates are summed there, so that n workers move n times as far as all_reduce_sgd. official:
-// synxlin/deep-gradient-compression, dgc/compression.py and dgc/optim/sgd.py, with the exact largest in place of a threshold from samples.
-// Gradient clipping is off in the runs of both. A coordinate costs 8 bytes: there 12, or 6 with --fp16 values.
+// Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp), with tensors
+// instead of table slices. It sums the updates, so n workers move n times as far as all_reduce_sgd. official follows
+// synxlin/deep-gradient-compression (dgc/compression.py, dgc/optim/sgd.py), with exact top-k instead of a sampled threshold. Neither clips
+// gradients in its runs. A coordinate costs 8 bytes here and 12 there, or 6 with --fp16 values.
 // Warm-up shares: quagmire 0.25, 0.0625, 0.015625, 0.004; official share^(1/6) .. share^(5/6).
 #include <array>
 #include <cmath>
@@ -24,12 +24,11 @@ namespace skewbench::train {
 template <class T>
 struct Dgc : Algorithm {
   explicit Dgc(Context<T>& c) : ctx(c) {
-    REQUIRE(!is_official || !ctx.hyper().mix_statistics,
-            "dgc:form=official keeps running statistics local: it has no --running-stats mixed");
+    REQUIRE(!is_official || !ctx.hyper().mix_statistics, "dgc:form=official does not support --running-stats mixed");
   }
   Context<T>& ctx;
   const bool is_official = ctx.parameters().word("form") == "official";
-  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // of each worker's step, for quagmire
+  const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // weight of a worker's step in quagmire
   LocalStep<T> local{ctx};
   SparseUpdates<T> updates{ctx};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), unsent = ctx.vectors("unsent"), decay_momentum = ctx.vectors("decay_momentum");
@@ -37,31 +36,31 @@ struct Dgc : Algorithm {
   void step() override {
     const std::vector<SparsePart> parts = parts_of_step();
     ctx.for_each_worker([&](int i) {
-      is_official ? gather_direction(i) : gather_step(i);
+      is_official ? accumulate_direction(i) : accumulate_step(i);
       updates.take_largest(i, parts, unsent(i));
       if (ctx.parameters().word("masking") == "on" && local.momentum(i)) updates.clear_taken(i, local.momentum(i));
     });
     updates.exchange();
     T* const sum = ctx.gradient();  // the same for all workers
-    ctx.memory().zero(sum, ctx.exchanged() * static_cast<int64_t>(sizeof(T)));
+    ctx.zero(sum, ctx.exchanged());
     updates.add(ctx.first(), /*with_own=*/true, [&](int64_t) { return parts; }, sum);
     ctx.for_each_worker(
         [&](int i) { ctx.combine_exchanged({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i)); });
   }
 
-  void gather_step(int i) {
+  void accumulate_step(int i) {
     local.take(i, half(i));
     updates.accumulate(share, ctx.x(i), half(i), unsent(i), unsent(i));
     ctx.copy_unexchanged(half(i), ctx.x(i));
   }
 
-  void gather_direction(int i) {
+  void accumulate_direction(int i) {
     sgd::Options direction = ctx.optimizer(), decay = direction;
     direction.lr = -1, direction.weight_decay = 0, direction.frozen_statistics = true;
     T *x = ctx.x(i), *v = unsent(i), *gradient = ctx.gradient();
     ctx.train(i, x, gradient);
     ctx.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
-    ctx.memory().zero(gradient, ctx.layout().statistics_begin() * static_cast<int64_t>(sizeof(T)));  // behind it: the batch's statistics
+    ctx.zero(gradient, ctx.layout().statistics_begin());  // keeps the batch statistics
     ctx.step_of(decay, x, gradient, x, {decay_momentum(i)});
   }
 
@@ -87,19 +86,17 @@ struct Dgc : Algorithm {
 
 const Registered<Dgc> dgc{
     {.name = "dgc",
-     .sentence = "the largest coordinates of gathered updates, with momentum correction (Lin et al. 2018)",
+     .sentence = "sends the largest coordinates of accumulated updates, with momentum correction (Lin et al. 2018)",
      .runs_on = complete_graph,
      .tested_on = "complete",
-     .parameters = {{"form", "quagmire", "quagmire | official",
-                     "as in the study of skewed data by Hsieh et al. 2020, or as its authors' code has it"},
-                    {"share", "0.001", "(0, 1]", "of a tensor's coordinates that are sent"},
-                    {"stage", "1", "[0, inf)",
-                     "epochs of each warm-up stage, in which more is sent; published: 1 (official), 2 to 16 (quagmire)"},
-                    {"masking", "on", "on | off", "the momentum of what was sent starts anew"},
+     .parameters = {{"form", "quagmire", "quagmire | official", "follow the skew study of Hsieh et al. 2020, or the authors' code"},
+                    {"share", "0.001", "(0, 1]", "fraction of each tensor's coordinates to send"},
+                    {"stage", "1", "[0, inf)", "epochs per warm-up stage; published: 1 (official), 2 to 16 (quagmire)"},
+                    {"masking", "on", "on | off", "reset the momentum of the sent coordinates"},
                     {"updates", "published", "published | mean",
-                     "quagmire sums them, n workers move n times as far as all_reduce_sgd; mean: as far, at equal learning rates"}},
+                     "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"}},
      .has_own_weights = true,
      .tunable = {"stage",
-                 {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // down to 1 SkewScout's list, from memory; ours for short runs
+                 {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // 8 to 1: SkewScout's list, from memory; the rest is for short runs
 
 }  // namespace skewbench::train

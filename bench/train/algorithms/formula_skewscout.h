@@ -1,4 +1,4 @@
-// SkewScout's theta once more: a walk along a list, for the formulas. Included by tests only.
+// The reference for SkewScout's controller, for formulas.h. Included by tests only.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
@@ -6,7 +6,7 @@
 
 namespace skewbench::train::formulas {
 
-/// A step of the rule that `over` names.
+/// Updates theta, then takes one step of the rule that `over` names.
 inline void skewscout(World& all, const std::map<std::string, std::function<void(World&)>>& rules) {
   const std::string over = all.parameters().word("over"), controller = all.parameters().word("controller");
   const auto& tunable = find_algorithm(over).entry.tunable;
@@ -15,17 +15,17 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
   const auto number = [&](const char* of) { return all.parameters().number(of); };
   Vector &seen = all.keep("J + 1")[0], &sent = all.keep("sent")[0];  // 0: never used
   const auto theta = static_cast<std::size_t>(std::ranges::find(values, all.parameters().word(name)) - values.begin());
-  const double n = all.n(), period = number("travel"), journeys = static_cast<double>(all.step + 1) / period;
-  if (journeys == std::floor(journeys)) {
+  const double n = all.n(), period = number("travel"), probes = static_cast<double>(all.step + 1) / period;
+  if (probes == std::floor(probes)) {
     double lost = 0;
     const std::size_t count = all.x.size();
     for (std::size_t i = 0; i < count; ++i) lost += (all.loss(i, all.x[(i + count - 1) % count]) - all.loss(i, all.x[i])) / n;
-    const double share = (static_cast<double>(all.told) - sent[0]) / (8 * 32 * n * period);
-    sent[0] = static_cast<double>(all.told);
+    const double share = (static_cast<double>(all.sent_bytes) - sent[0]) / (8 * 32 * n * period);
+    sent[0] = static_cast<double>(all.sent_bytes);
     const double now = seen[theta] = 1 + number("loss_weight") * std::max(0.0, lost - number("bound")) + number("bytes_weight") * share;
-    const auto gain = [&](int to) {  // what going there promises
+    const auto gain = [&](int to) {  // expected improvement of J
       const std::size_t at = theta + static_cast<std::size_t>(to);
-      if (at >= values.size()) return 0.0;  // also before the first
+      if (at >= values.size()) return 0.0;  // also catches -1
       if (seen[at] > 0) return now - seen[at];
       return (to > 0) == (lost <= number("bound")) ? now - 1 : -number("bytes_weight");
     };
@@ -36,8 +36,8 @@ inline void skewscout(World& all, const std::map<std::string, std::function<void
       if (gain(to) <= 0) to = 0;
     } else if (controller != "none") {
       to = random.uniform() < 0.5 ? 1 : -1;
-      const bool dares = controller == "anneal" && random.uniform() < std::exp(gain(to) * journeys / number("bytes_weight"));
-      if (gain(to) <= 0 && !dares) to = 0;
+      const bool accepts_worse = controller == "anneal" && random.uniform() < std::exp(gain(to) * probes / number("bytes_weight"));
+      if (gain(to) <= 0 && !accepts_worse) to = 0;
     }
     const std::size_t next = theta + static_cast<std::size_t>(to);
     if (next < values.size()) all.algorithm.set(name, values[next]);

@@ -1,5 +1,5 @@
-// Where the algorithms' rules are stated a second time: all workers in one place, explicit matrices, plain loops, quadratics
-// in double. Nothing here shares code with the algorithms, their schemes or the topologies. Included by tests only.
+// Building blocks of the reference formulas: all workers in one process, explicit matrices and quadratics in double. They share no code
+// with the algorithms, schemes or topologies. Included by tests only.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@ namespace skewbench::train::formulas {
 
 using Vector = std::vector<double>;
 
-/// [worker][element] or [worker][worker], with the arithmetic of a formula.
+/// A matrix with arithmetic operators, indexed [worker][element] or [worker][worker].
 struct Matrix : std::vector<Vector> {
   Matrix() = default;
   Matrix(std::size_t rows, std::size_t columns, double value = 0) : std::vector<Vector>(rows, Vector(columns, value)) {}
@@ -54,7 +54,7 @@ inline Matrix distances(const Matrix& adjacent) {
   return d;
 }
 
-/// 1 where j sends to i, by the topology's name; for step `t` where it changes.
+/// Returns the named topology's adjacency matrix at step t: 1 where j sends to i.
 inline Matrix adjacency(const std::string& topology, int n, int64_t t) {
   const auto symmetric = [n](auto is_pair) {
     return Matrix(static_cast<std::size_t>(n), static_cast<std::size_t>(n)).each([&](std::size_t a, std::size_t b, double) {
@@ -68,7 +68,7 @@ inline Matrix adjacency(const std::string& topology, int n, int64_t t) {
   if (topology == "star") return symmetric([](int i, int) { return i == 0; });
   if (topology == "binary_tree") return symmetric([](int i, int j) { return j >= 1 && i == j / 2; });
   if (topology == "mirrored_tree") return symmetric([n](int i, int j) { return n - 1 - j >= 1 && n - 1 - i == (n - 1 - j) / 2; });
-  REQUIRE(topology == "exponential_one_peer", "no formula knows the topology {}", topology);
+  REQUIRE(topology == "exponential_one_peer", "the topology {} has no reference formula", topology);
   int64_t hops = 0;
   while ((int64_t{1} << hops) < n) ++hops;
   const int64_t ahead = int64_t{1} << t % hops;
@@ -77,7 +77,7 @@ inline Matrix adjacency(const std::string& topology, int n, int64_t t) {
   });
 }
 
-/// w_ij = 1 / (1 + max(deg_i, deg_j)) for whoever sends, the diagonal so that rows sum to 1.
+/// w_ij = 1 / (1 + max(deg_i, deg_j)) on every edge. The diagonal makes each row sum to 1.
 inline Matrix metropolis_hastings(const Matrix& adjacent) {
   const auto degree = [&](std::size_t i) {
     double sum = 0;
@@ -93,7 +93,7 @@ inline Matrix metropolis_hastings(const Matrix& adjacent) {
   return w;
 }
 
-/// All workers at one step, with whatever the formula keeps between steps.
+/// The state of all workers at one step.
 struct World {
   const Settings& settings;
   const QuadraticsData& data;
@@ -102,11 +102,11 @@ struct World {
   Matrix x, x0;
   int64_t step = 0;
   double epoch = 0, lr = 0;                         // of this step
-  std::map<std::string, Matrix> kept{};             // by name; zeros at first
-  std::vector<Matrix> past{};                       // for formulas that look back
-  Parameters algorithm = settings.hyper.algorithm;  // which may change
-  int64_t told = 0;                                 // bytes that a worker has sent to each other one, the sum over all workers
-  int64_t rounds = 1;                               // of messages in a step
+  std::map<std::string, Matrix> kept{};             // state by name, initially zero
+  std::vector<Matrix> past{};                       // history, for formulas with delays
+  Parameters algorithm = settings.hyper.algorithm;  // skewscout changes them
+  int64_t sent_bytes = 0;                           // bytes sent per receiver, summed over all senders
+  int64_t rounds = 1;                               // message rounds per step
 
   int n() const { return settings.workers; }
   double momentum() const { return settings.hyper.momentum; }
@@ -114,28 +114,28 @@ struct World {
   Matrix zeros() const { return Matrix(x0.size(), x0[0].size()); }
   Matrix& keep(const std::string& name) { return kept.try_emplace(name, zeros()).first->second; }
 
-  /// Counts so many coordinates of one worker as told to all: doubles, then their int32 indices, in whole doubles.
-  void tell(int64_t coordinates) { told += 8 * (coordinates + (coordinates + 1) / 2); }
-  void tell_everything() { told += 8 * 32; }  // the flat vector without the statistic
+  /// Counts a sparse broadcast of one worker: doubles and int32 indices, padded to whole doubles.
+  void count_sparse(int64_t coordinates) { sent_bytes += 8 * (coordinates + (coordinates + 1) / 2); }
+  void count_dense() { sent_bytes += 8 * 32; }  // the flat vector without the statistic
 
-  /// The graph of the case, or of another name, and its weights at this step.
+  /// The case's graph (or a named one) and its mixing weights at this step.
   Matrix graph(const std::string& name = "") const { return adjacency(name.empty() ? settings.topology.name : name, n(), step); }
   Matrix w() const { return without_losses(metropolis_hastings(graph()), step); }
   Matrix mean() const { return Matrix(x0.size(), x0.size(), 1.0 / n()); }
 
-  /// --drop: whether what j says to i in a round is lost. Two trees lose on their own.
+  /// Returns whether --drop loses the message from j to i in a round. The two trees lose messages independently.
   bool is_lost(std::size_t j, std::size_t i, int64_t round, bool second_tree = false) const {
     Random random(settings.hyper.seed, static_cast<uint32_t>(j * x0.size() + i), static_cast<uint32_t>(round), Purpose::fault);
     return (second_tree ? (random.uniform(), random.uniform()) : random.uniform()) < settings.drop;
   }
-  /// The weights of what arrives in a round, each row with its sum as before.
+  /// Zeroes the weights of lost messages, and rescales each row to its original sum.
   Matrix without_losses(const Matrix& all, int64_t round) const {
     const Matrix arrived = all.each([&](auto i, auto j, double weight) { return i != j && is_lost(j, i, round) ? 0 : weight; });
     const Matrix ones(x0.size(), 1, 1), before = all * ones, after = arrived * ones;
     return arrived.each([&](auto i, auto, double weight) { return weight * before[i][0] / after[i][0]; });
   }
 
-  /// Times, or divided by, each element's learning rate; a warm-up starts at 0, where divisors stop at 1e-8.
+  /// Multiplies or divides by each element's learning rate. Divisors are at least 1e-8, because a warm-up starts at 0.
   Matrix times_lr(const Matrix& m) const {
     return m.each([&](auto, auto k, double v) { return v * lr * lr_multiplier[k]; });
   }
@@ -157,7 +157,7 @@ struct World {
       return g;
     });
   }
-  /// f_i at a model of anybody's.
+  /// Returns f_i at any model.
   double loss(std::size_t i, const Vector& at) const {
     const std::size_t d = at.size();
     double sum = 0;
@@ -173,7 +173,7 @@ struct World {
   }
   Matrix gradient(const Matrix& at) const { return loss_gradient(at) + decay(at); }
 
-  /// What a step of the run's optimiser adds to x: -lr times a direction.
+  /// Returns the optimiser's update of x: -lr times a direction.
   Matrix update(const Matrix& g, Matrix& m) { return -1 * times_lr(direction(g, m)); }
   Matrix update(const Matrix& g) { return update(g, keep("m")); }
   Matrix direction(const Matrix& g, Matrix& m) { return settings.hyper.is_adam ? adam(g, m, keep("v"), 1 - momentum()) : sgd(g, m); }

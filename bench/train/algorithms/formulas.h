@@ -1,5 +1,4 @@
-// The rule of every algorithm once more, as its paper states it: one step of all workers, by the algorithm's name.
-// Included by tests only.
+// The reference formula of every algorithm: one step of all workers, as its paper states it. Included by tests only.
 #pragma once
 
 #include <numeric>
@@ -9,16 +8,15 @@
 
 namespace skewbench::train::formulas {
 
-/// x_i at t + 1 = 1/n sum_j h_j at t + 1 - max(1, distance): RelaySum by distances in the tree instead of messages. missing_i where that is
-/// before the first step, or lost on its way; without any, the mean of what is there. Two trees share the elements of the flat vector by
-/// turns.
+/// RelaySum in terms of tree distances: x_i(t + 1) = 1/n sum_j h_j(t + 1 - max(1, distance)). missing_i replaces values that are lost or
+/// precede the first step. If `missing` is empty, they are left out of the mean. Two trees carry alternate elements.
 inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix& missing) {
   const bool has_two = all.settings.topology.lanes == 2;
   const Matrix hops = distances(all.graph(has_two ? "binary_tree" : "")), mirrored = distances(all.graph(has_two ? "mirrored_tree" : ""));
   return all.zeros().each([&](std::size_t i, std::size_t k, double sum) {
     const bool second_tree = has_two && all.position[k] % 2 == 1;
     const Matrix& distance = second_tree ? mirrored : hops;
-    // A hop a round, the last one in this step's.
+    // A value moves one hop per round, and makes its last hop in this step.
     const auto arrives = [&](std::size_t from) {
       while (from != i) {
         std::size_t next = 0;
@@ -40,8 +38,8 @@ inline Matrix relayed(World& all, const std::vector<Matrix>& past, const Matrix&
   });
 }
 
-/// What DGC sends of v: of each tensor the k largest, compared as floats, the first of equals; all of the second one, a bias, if
-/// `is_official`.
+/// Returns DGC's mask: the k largest of each tensor, compared as floats, with ties going to the lower index. With `is_official`, the second
+/// tensor (a bias) is sent whole.
 inline Matrix largest(const World& all, const Matrix& v, double share, bool is_official) {
   Matrix sent = all.zeros();
   const std::size_t second =
@@ -78,7 +76,7 @@ inline void dgc(World& all) {
   }
   const Matrix chosen = largest(all, v, share, is_official),
                sent = v.each([&](auto i, auto k, double value) { return chosen[i][k] * value; });
-  for (const Vector& row : chosen) all.tell(std::ranges::count(row, 1.0));
+  for (const Vector& row : chosen) all.count_sparse(std::ranges::count(row, 1.0));
   v = v - sent;
   if (all.parameters().word("masking") == "on")
     m = m.each([&](auto i, auto k, double value) { return chosen[i][k] != 0 && !(is_official && all.position[k] >= 16) ? 0 : value; });
@@ -98,19 +96,19 @@ inline void gaia(World& all) {
   Matrix sent = v.each([&](auto i, auto k, double value) { return is_significant(i, k) ? value : 0; });
   for (std::size_t i = 0; i < v.size(); ++i) {
     const int64_t found = std::ssize(v[i]) - std::ranges::count(sent[i], 0.0);
-    if (2 * found >= std::ssize(v[i])) sent[i] = v[i], all.tell_everything();
-    else all.tell(found);
+    if (2 * found >= std::ssize(v[i])) sent[i] = v[i], all.count_dense();
+    else all.count_sparse(found);
   }
   v = v - sent;
   all.x = all.x + all.n() * (all.mean() * sent) - sent;
 }
 
-/// By a clock that streams alone move: --sample-time 0, and messages that take none.
+/// Assumes that only streams advance the clock: computation and messages take no time.
 inline void scadles(World& all) {
   const Parameters& p = all.parameters();
   const std::size_t n = all.x.size();
   double &now = all.keep("now")[0][0], next = now, total = 0;
-  Matrix samples(n, n);  // of worker j, in what i learns from
+  Matrix samples(n, n);  // [i][j]: samples from worker j in the batch of worker i
   for (std::size_t i = 0; i < n; ++i) {
     double& b = samples[i][i] = 1;
     if (all.settings.stream) {
@@ -131,7 +129,7 @@ inline void scadles(World& all) {
     for (std::size_t i = 0, j = static_cast<std::size_t>(order[k]); i < n; ++i)
       if (i != j) samples[i][j] = std::ceil(p.number("shared") * own[j][j]);
   const Matrix count = samples * Matrix(n, 1, 1), mean = samples.each([&](auto i, auto, double value) { return value / count[i][0]; });
-  Matrix g = (1 / total) * (own * (mean * all.loss_gradient(all.x)));  // the models are equal: row j is that of its function at all of them
+  Matrix g = (1 / total) * (own * (mean * all.loss_gradient(all.x)));  // all models are equal, so row j is valid for all
 
   if (p.number("delta") > 0) {
     const bool is_code = p.word("form") == "code";
@@ -153,9 +151,9 @@ inline void scadles(World& all) {
   all.x = all.x + all.update(Matrix(n, n, 1) * g + all.decay(all.x));
 }
 
-/// With the mean of all gradients, whoever forms it.
+/// SGD with the mean of all gradients.
 inline void sgd(World& all) {
-  all.x = all.x + all.update(all.mean() * said_with_feedback(all, all.loss_gradient(all.x)) + all.decay(all.x));
+  all.x = all.x + all.update(all.mean() * decoded_with_feedback(all, all.loss_gradient(all.x)) + all.decay(all.x));
 }
 
 inline const std::map<std::string, std::function<void(World&)>>& table() {
@@ -170,11 +168,11 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          const bool gossip_first = all.parameters().word("order") == "gossip_first";
          all.x = all.x + all.update(all.gradient(all.x));
          if (gossip_first) gossip();
-         hat = hat + said(all, all.x - hat);
+         hat = hat + decoded(all, all.x - hat);
          if (!gossip_first) gossip();
        }},
       {"d2",
-       [](World& all) {  // each form in the words of its source
+       [](World& all) {  // each form as its source writes it
          const std::string& form = all.parameters().word("form");
          const Matrix x = all.x, u = all.update(all.gradient(x)), d = -1 * all.over_lr(u);
          Matrix &before = all.keep("x"), &last = all.keep("d"), &c = all.keep("c"), &slope = all.keep("slope");
@@ -207,7 +205,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          all.x = all.w() * (all.x + all.update(all.gradient(all.x)));
          const auto every = all.parameters().count("every");
          if ((all.parameters().word("fires") == "first" ? all.step : all.step + 1) % every != 0) return;
-         Matrix &moved = all.keep("moved"), &u = all.keep("u");  // the slow model lies at x0 + moved
+         Matrix &moved = all.keep("moved"), &u = all.keep("u");  // the slow model is x0 + moved
          u = all.parameters().number("slow_momentum") * u + all.over_lr(all.x0 + moved - all.mean() * all.x);
          moved = moved - all.parameters().number("slow_rate") * all.times_lr(u);
          all.x = all.x0 + moved;
@@ -216,7 +214,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
       {"dgc", dgc},
       {"fedavg",
        [](World& all) {
-         const int64_t epochs = all.parameters().count("epochs");  // of one step each: a worker has one sample
+         const int64_t epochs = all.parameters().count("epochs");  // an epoch is one step, because a worker has one sample
          const int64_t step = all.step, round = epochs > 0 ? epochs : all.parameters().count("every");
          const bool resets = all.parameters().word("momentum") == "reset";
          if (resets) all.step %= round;  // Adam counts from the last reset
@@ -225,7 +223,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          if ((step + 1) % round != 0) return;
          if (resets) all.keep("m") = all.keep("v") = all.zeros();
          all.x = all.mean() * all.x;
-         for (int k = 0; k < 2; ++k) all.tell_everything();
+         for (int k = 0; k < 2; ++k) all.count_dense();
        }},
       {"gaia", gaia},
       {"qg_dsgdm_n",

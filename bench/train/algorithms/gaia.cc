@@ -1,15 +1,15 @@
 // Gaia, synchronous:
-//   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                      v_i: what the others have not heard
+//   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                      v_i: the unsent updates
 //   S_i = coordinates where |v_i / h_i| > T                          always where h_i is 0
 //   x_i = h_i + sum over j != i of v_j on S_j,  v_i = 0 on S_i
-// `updates=mean`: every h - x counts 1/n.
+// `updates=mean` scales every h - x by 1/n.
 //
-// Hsieh et al., NSDI 2017, as Hsieh et al. (ICML 2020) run it: kevinhsieh/non_iid_dml, src/server/tablet-server.cpp. There updates are
-// summed, so that n workers move n times as far as all_reduce_sgd at the same rate, and the configurations divide the rate by n. The
-// threshold follows the schedule of the learning rate; NSDI's T / sqrt(t) is from memory. T = 0.2 in run_cifar10_exps.sh, 0.02 to 0.3 in
-// its sweep. A coordinate costs 8 bytes where that code sends 12 (its indices have 64 bits); where half of the vector is
-// significant (there a third, table by table) the whole v_i goes, without indices. Momentum as --momentum-kind says; Caffe's is heavy_ball
-// with the rate inside, which differs for the steps after a change of rate.
+// Hsieh et al., NSDI 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp). That code sums the
+// updates, so n workers move n times as far as all_reduce_sgd, and its configurations divide the learning rate by n. It uses T = 0.2 in
+// run_cifar10_exps.sh and sweeps 0.02 to 0.3. The threshold follows the learning rate schedule; NSDI's T / sqrt(t) is from memory. A
+// coordinate costs 8 bytes here and 12 there (64-bit indices). If half of the vector is significant (there: a third of a table), all of v_i
+// is sent without indices. Momentum follows --momentum-kind. Caffe uses heavy_ball with the learning rate inside, which differs just after
+// the rate changes.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/sparse_updates.h"
 
@@ -47,14 +47,13 @@ struct Gaia : Algorithm {
 
 const Registered<Gaia> gaia{
     {.name = "gaia",
-     .sentence = "local SGD steps; what has changed significantly is told to all (Hsieh et al. 2017)",
+     .sentence = "local SGD steps; significant changes are broadcast (Hsieh et al. 2017)",
      .runs_on = complete_graph,
      .tested_on = "complete",
-     .parameters = {{"threshold", "0.2", "[0, inf)", "share of a parameter by which it must have changed"},
+     .parameters = {{"threshold", "0.2", "[0, inf)", "relative change at which a parameter is sent"},
                     {"decay", "rate", "rate | sqrt | none",
-                     "of the threshold: with the learning rate's schedule; by the root of the step, from memory of the paper"},
-                    {"updates", "published", "published | mean",
-                     "they are summed, n workers move n times as far as all_reduce_sgd; mean: as far, at equal learning rates"}},
+                     "threshold decay: with the learning rate, or as 1/sqrt(step) (recalled from the paper)"},
+                    {"updates", "published", "published | mean", "sum the updates (n times all_reduce_sgd's step), or average them"}},
      .has_own_weights = true,
      .tunable = {"threshold", {"0.02", "0.05", "0.1", "0.2", "0.3", "0.4", "0.5"}}}};  // SkewScout's list, from memory
 

@@ -1,12 +1,12 @@
-// Gradient tracking: every worker follows the mean of all gradients, g_i being its own,
+// Gradient tracking: every worker estimates the mean gradient from its own gradient g_i,
 //   y_i = g_i + c_i
 //   c_i = sum_j w_ij y_j - g_i              the corrections' sum is 0, so the sum of all y_i is that of all g_i
 // and steps along y_i:
-//   form=relaysgd   x_i = sum_j w_ij (x_j + y_j), where in place of g_i stands the update u_i = sgd_step(x_i) - x_i, rate and momentum in
-//                   it: epfml/relaysgd algorithms.py gradient_tracking, which no published result of deep learning was made with
-//   form=qg         x_i = sum_j w_ij x_j - lr d(y_i), the momentum being one of the y_i, the weight decay in g_i:
+//   form=relaysgd   x_i = sum_j w_ij (x_j + y_j), tracking the update u_i = sgd_step(x_i) - x_i (with rate and momentum) instead of g_i:
+//                   epfml/relaysgd algorithms.py gradient_tracking, which has no published deep learning results
+//   form=qg         x_i = sum_j w_ij x_j - lr d(y_i), with momentum applied to y_i and weight decay included in g_i:
 //                   epfml/quasi-global-momentum decentralized_sgd_with_gradient_tracking.py
-// Both vectors travel in one round, and with --drop are lost together; in epfml/relaysgd each on its own.
+// Both vectors are sent in one round, so --drop loses them together. epfml/relaysgd loses them independently.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -44,12 +44,12 @@ struct GradientTracking : Algorithm {
 
 const Registered<GradientTracking> gradient_tracking{
     {.name = "gradient_tracking",
-     .sentence = "every worker follows the mean of all gradients by gossip of a second vector (Di Lorenzo and Scutari 2016)",
+     .sentence = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
      .runs_on = any_graph,
      .tested_on = "ring",
-     .parameters = {{"form", "relaysgd", "relaysgd | qg",
-                     "what is tracked: updates, momentum included, or gradients, with the momentum behind; neither has published results "
-                     "of deep learning"}},
+     .parameters =
+         {{"form", "relaysgd", "relaysgd | qg",
+           "track updates including momentum, or track gradients and then apply momentum; neither has published deep learning results"}},
      .tolerates_message_loss = true}};
 
 }  // namespace skewbench::train

@@ -1,7 +1,7 @@
-// One worker learns for all: on a star the others send worker 0 what they have, and it sends them its model.
+// A parameter server on worker 0 of a star. It averages the workers' vectors and broadcasts its model.
 //
-// Worker 0 has samples of its own. What it would tell itself passes through the same codec and costs nothing, and it sends the model alone:
-// its payload is the way down, that of the others the way up.
+// Worker 0 also has a shard. Its own vector passes through the same codec but costs no bytes. Its payload is therefore the downlink, and
+// the other workers' payload is the uplink.
 #pragma once
 
 #include "bench/train/context.h"
@@ -20,9 +20,9 @@ class ParameterServer {
     for (int j = 0; j < ctx.workers(); ++j) mean_.rows[0].worker.push_back(j), mean_.rows[0].weight.push_back(1.0 / ctx.workers());
   }
 
-  bool is_here() const { return ctx_.first() == 0; }  ///< on this rank
+  bool is_here() const { return ctx_.first() == 0; }  ///< whether this rank hosts the server
 
-  /// Where it is, sum += 1/n sum_i C(vector(i)) over what is exchanged, in worker order; C by --codec, with error feedback where it has it.
+  /// On the server, sum += 1/n sum_i C(vector(i)) over the exchanged elements, in worker order. C is --codec, with its error feedback.
   void reduce(const Vectors<T>& vector, T* sum) {
     vectors_.run(/*phase=*/0, vector);
     vectors_.add({{mean_, [sum](int) { return sum; }}});

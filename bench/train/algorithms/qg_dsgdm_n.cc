@@ -10,9 +10,9 @@
 // Lin et al., ICML 2021, arXiv 2102.04761, algorithm 1; epfml/quasi-global-momentum decentralized_qg_sgd.py with its
 // default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). As in epfml/relaysgd algorithms.py the divisor is max(lr, 1e-8), because a
 // warm-up starts at lr = 0. A tensor's learning-rate multiplier is part of its lr.
-// QG-Adam: decentralized_qg_adam.py, m'_i = beta m_i + g_i without 1 - beta, which its author confirms for the paper's runs (issue 1), and
-// with beta in place of mu, both 0.9;
-// decentralized_qg_adam_v2.py, its default since, has a local first moment like Adam's, and only v_i follows the averaged models.
+// QG-Adam follows decentralized_qg_adam.py: m'_i = beta m_i + g_i without the factor 1 - beta, which the author confirms for the paper's
+// runs (that repository's issue 1). It uses beta for mu; both are 0.9. The later default, decentralized_qg_adam_v2.py, has a local first
+// moment like Adam's, and only v_i follows the averaged models.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -20,8 +20,7 @@ namespace skewbench::train {
 template <class T>
 struct QgDsgdmN : Algorithm {
   explicit QgDsgdmN(Context<T>& c) : ctx(c) {
-    REQUIRE(is_adam || ctx.hyper().momentum > 0, "qg_dsgdm_n is about its momentum: --momentum must be positive, not {}",
-            ctx.hyper().momentum);
+    REQUIRE(is_adam || ctx.hyper().momentum > 0, "qg_dsgdm_n needs momentum: --momentum must be positive, not {}", ctx.hyper().momentum);
   }
   Context<T>& ctx;
   const bool is_adam = ctx.hyper().is_adam, has_local_first = ctx.parameters().word("adam") == "local_first";
@@ -49,7 +48,7 @@ struct QgDsgdmN : Algorithm {
     ctx.step_of(adam, ctx.x(i), ctx.gradient(), half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
-  /// The moments take in x_i, a difference of models of this length, as if it were a gradient; a rate of 0 leaves x_i.
+  /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient. The learning rate of 0 skips the step.
   void follow(int i, double length) {
     T* u = ctx.x(i);
     ctx.combine({{1 / (length + 1e-8), u}}, u);
@@ -60,13 +59,12 @@ struct QgDsgdmN : Algorithm {
 
 const Registered<QgDsgdmN> qg_dsgdm_n{
     {.name = "qg_dsgdm_n",
-     .sentence = "gossip with a momentum, or Adam's moments, that follow the averaged models (Lin et al. 2021)",
+     .sentence = "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
      .runs_on = any_graph,
      .tested_on = "ring",
-     .parameters =
-         {{"mu", "0.9", "[0, 1)", "share of the momentum that stays when it takes in a step of the averaged models"},
-          {"adam", "published", "published | local_first",
-           "with --optimizer adam, as in the paper's runs by its author's word; or with a local first moment, the code's default since"}},
+     .parameters = {{"mu", "0.9", "[0, 1)", "decay factor of the quasi-global momentum"},
+                    {"adam", "published", "published | local_first",
+                     "with --optimizer adam: the paper's variant (per its author), or the code's later default with a local first moment"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true}};
 

@@ -1,10 +1,14 @@
 // RelaySGD ("relaysum-model"):
 //   h_i = sgd_step(x_i)                                       local, with the worker's own momentum, or none
-//   x_i = (h_i + sum of the relayed h_j + (n - C_i) r_i) / n   every h_j as old as j is far (comm/relaysum/relaysum.h)
+//   x_i = (h_i + sum of the relayed h_j + (n - C_i) r_i) / n   h_j is delayed by its distance (comm/relaysum/relaysum.h)
 //
-// Vogels et al., NeurIPS 2021, arXiv 2110.04175, algorithm 1; epfml/relaysgd algorithms.py relaysum_model. r_i stands in for what has
-// not arrived, in the first `diameter` steps and where messages are lost. All runs of the paper's table 2 take the initial model, those
-// with lost messages (table 5) the worker's previous average; the paper's listing and the repository's README take h_i.
+// In each step, a worker sends every tree neighbour one model-sized vector and an 8-byte count. The vector is h_i plus the messages that
+// its other neighbours sent in the previous step, and the count is the number of models in that sum. C_i is 1 plus the counts received. On
+// double_binary_trees, each tree carries half of the coordinates.
+//
+// Vogels et al., NeurIPS 2021, arXiv 2110.04175, algorithm 1; epfml/relaysgd algorithms.py relaysum_model. r_i replaces models that are
+// missing in the first `diameter` steps or after message loss. The paper's table 2 uses the initial model, and table 5 (message loss) the
+// worker's previous average. The paper's listing and the repository's README use h_i.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 
@@ -38,8 +42,7 @@ const Registered<RelaySgd> relaysgd{
      .tested_on = "binary_tree",
      .parameters =
          {{"missing", "initial", "initial | own | previous | counts",
-           "stands in for models that have not arrived: the initial one, the worker's own, its last average; counts: nothing, the mean "
-           "is of those that have"}},
+           "substitute for missing models: the initial model, the worker's own, its previous average, or none (divide by the count)"}},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .has_own_weights = true}};

@@ -1,6 +1,6 @@
 // RelaySGD/Grad ("relaysum-grad"): relays updates, not models.
 //   u_i = sgd_step(x_i) - x_i                            local, with the worker's own momentum, or none
-//   x_i = x_i + (u_i + sum of the relayed u_j) / n       every u_j as old as j is far; what has not arrived is zero
+//   x_i = x_i + (u_i + sum of the relayed u_j) / n       u_j is delayed by its distance; missing ones are zero
 //
 // Vogels et al., NeurIPS 2021, arXiv 2110.04175, appendix; epfml/relaysgd algorithms.py relaysum_grad.
 #include "bench/train/algorithms/algorithm.h"
@@ -19,8 +19,8 @@ struct RelaySgdGrad : Algorithm {
   void step() override {
     const auto prepare = [&](int i) {
       local.take(i, update(i));
-      ctx.copy(update(i), mean(i));          // stands in for what is missing: the own running statistics, which are relayed as they are,
-      ctx.combine({{0, mean(i)}}, mean(i));  // and zeros
+      ctx.copy(update(i), mean(i));          // The substitute for missing values: the worker's own running statistics,
+      ctx.combine({{0, mean(i)}}, mean(i));  // and zero for the parameters.
       ctx.combine({{1, update(i)}, {-1, ctx.x(i)}}, update(i));
     };
     relay.average(prepare, update, mean, mean);

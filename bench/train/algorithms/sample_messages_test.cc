@@ -1,4 +1,4 @@
-// Samples as messages: their length by hand, what 8 bits and fewer leave of a byte, and what is refused.
+// Tests sample messages: their length, the quantisation levels and invalid arguments.
 #include "bench/train/algorithms/sample_messages.h"
 
 #include <gtest/gtest.h>
@@ -45,12 +45,12 @@ TEST(SampleMessages, EachValueMovesToTheNearestLevelAndTheEndsStay) {
   }
 }
 
-TEST(SampleMessages, WeightsTravelWholeAndSeveralMessagesMakeOneBatch) {
+TEST(SampleMessages, WeightsAreExactAndMessagesConcatenate) {
   const EveryByte sent;
   const SampleMessages messages({u8, {90}}, 11, 8, /*has_weights=*/true);
   Samples got;
   for (int k = 0; k < 2; ++k) messages.decode(messages.encode(sent.batch()), got);
-  messages.decode({}, got);  // of nobody's samples
+  messages.decode({}, got);  // an empty message
   EXPECT_EQ(messages.bytes(2), 2 * (4 + 90) + 1);
   const Batch batch = got.batch();
   ASSERT_EQ(batch.count, 6);
@@ -61,7 +61,7 @@ TEST(SampleMessages, WeightsTravelWholeAndSeveralMessagesMakeOneBatch) {
   }
 }
 
-TEST(SampleMessages, WhatTheReceiverHasGoesAsItsNumber) {
+TEST(SampleMessages, CachedSamplesAreSentAsIndices) {
   partitions::Split training{.samples = AlignedVector<std::byte>(200 * 90), .labels = std::vector<int32_t>(200, 7), .count = 200};
   for (std::size_t k = 0; k < training.samples.size(); ++k) training.samples[k] = static_cast<std::byte>(k * k % 251);
   const int64_t numbers[] = {199, 31, 0};
@@ -78,7 +78,7 @@ TEST(SampleMessages, WhatTheReceiverHasGoesAsItsNumber) {
     const auto first = messages.encode(batch.batch(), sent), again = messages.encode(batch.batch(), sent);
     const int weight = has_weights ? 32 : 0;
     EXPECT_EQ(std::ssize(first), (3 * (weight + 1 + 4 + 90 * 3) + 7) / 8);
-    EXPECT_EQ(std::ssize(again), (3 * (weight + 1 + 8) + 7) / 8);  // 200 numbers take 8 bits
+    EXPECT_EQ(std::ssize(again), (3 * (weight + 1 + 8) + 7) / 8);  // 200 indices take 8 bits
     Samples of_first, of_again;
     messages.decode(first, of_first);
     messages.decode(again, of_again);
@@ -89,7 +89,7 @@ TEST(SampleMessages, WhatTheReceiverHasGoesAsItsNumber) {
   }
 }
 
-TEST(SampleMessages, WhatCannotTravelIsRefused) {
+TEST(SampleMessages, RejectsInvalidArguments) {
   EXPECT_THROW(SampleMessages({u8, {90}}, 10, 17), Error);
   EXPECT_THROW(SampleMessages({u8, {90}}, 10, 0), Error);
   EXPECT_THROW(SampleMessages({u8, {3}}, 10, 1), Error);

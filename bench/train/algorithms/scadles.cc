@@ -1,12 +1,11 @@
-// ScaDLES: synchronous SGD on streams, where a batch is as large as its worker's stream is fast.
-//   b_i = S_i                        the samples of a second of its stream (--stream), or all that have arrived; without streams --batch
+// ScaDLES: synchronous SGD on streams, with batch sizes proportional to the stream rates.
+//   b_i = S_i                        one second of the worker's stream (--stream), or all buffered samples; --batch without streams
 //   g   = sum_i b_i / B g_i          B = sum_i b_i
 //   x   = sgd_step(x, g)             at the rate lr min(cap, B / (n --batch))
-// Some workers may share samples (Injection), and gradients may be cut to their largest coordinates where that loses little (AdaptiveCut).
+// Optionally, workers share samples (Injection) and sparsify gradients when the error is small (AdaptiveTopK).
 //
-// Tyagi and Swany, IEEE Big Data 2022, arXiv 2301.08897, and their code, sahiltyagi4/ScaDLES. In most of its scripts b_i is 64, and
-// receivers draw the labels that they get samples of; here senders are drawn, as in the paper. A worker's weight is that of its own
-// samples.
+// Tyagi and Swany, IEEE Big Data 2022, arXiv 2301.08897; sahiltyagi4/ScaDLES. Most of that code's scripts fix b_i at 64, and receivers draw
+// the labels they get. Here senders are drawn, as in the paper. A worker's weight counts only its own samples.
 #include <algorithm>
 #include <cmath>
 #include <optional>
@@ -20,14 +19,12 @@
 
 namespace skewbench::train {
 
-/// Data injection: in each step some workers send a share of their batch to all others, who learn from it too.
-///
-/// Tyagi and Swany, ScaDLES, IEEE Big Data 2022: a remedy for workers that see few classes. ceil(sharers n) workers, other ones in each
-/// step, send the first ceil(shared b_i) samples of their batch, 8 bits a pixel and their labels.
+/// Data injection, a remedy for workers that see few classes. In each step, ceil(sharers n) random workers send the first ceil(shared b_i)
+/// samples of their batch to all others, at 8 bits per pixel and with labels.
 template <class T>
 class Injection {
  public:
-  /// Of batches of at most `largest` samples, on a complete graph. Records the bytes.
+  /// Requires a complete graph and batches of at most `largest` samples. Records the bytes sent.
   Injection(Context<T>& ctx, double sharers, double shared, int64_t largest)
       : ctx_(ctx), sharers_(sharers), shared_(shared), messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
         channel_(ctx.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
@@ -35,7 +32,7 @@ class Injection {
     ctx.record("injected_bytes", "sent so far as samples, in bytes", [this](int i) { return *bytes(i); });
   }
 
-  /// The local workers' batches, ascending -> the same with what others send them. Valid until the next call.
+  /// Returns the local workers' batches, extended by the samples they receive. Valid until the next call.
   std::vector<Batch> add_to(const std::vector<Batch>& own) {
     std::vector<int64_t> order =
         permutation(ctx_.workers(), Random(ctx_.hyper().seed, 0, static_cast<uint32_t>(ctx_.step()), Purpose::injection));
@@ -73,22 +70,21 @@ class Injection {
   double sharers_, shared_;
   SampleMessages messages_;
   int channel_, bytes_;                       // handles
-  std::vector<std::vector<std::byte>> sent_;  // of the last round: receivers on this rank read them in place
+  std::vector<std::vector<std::byte>> sent_;  // the last round's messages, which local receivers read in place
   std::vector<Samples> together_;
 };
 
-/// The weighted mean of all gradients from their largest coordinates alone, in steps where that loses little.
+/// Computes the weighted mean gradient from the largest coordinates only, in steps where the error is small.
 ///   loss_i = (|g_i|^2 - |top(g_i)|^2) / |g_i|^2         form=paper
-///   loss_i = ||g_i| - |top(g_i + r_i)|| / |g_i|         form=code, r_i: what was cut off before, also in steps that cut nothing
-/// All cut in a step where int(n/2) workers or more find the moving mean of loss_i at most delta.
-///
-/// Tyagi and Swany, ScaDLES, IEEE Big Data 2022; sahiltyagi4/ScaDLES. The vote is the code's: the paper leaves open how messages of two
-/// kinds would meet. Nor does it give the factor of the moving mean, 1/10 here; the code takes the mean since the epoch began.
+///   loss_i = ||g_i| - |top(g_i + r_i)|| / |g_i|         form=code, r_i: the residual, which is also kept in dense steps
+/// All workers sparsify if the moving average of loss_i is at most delta on at least int(n/2) of them. This vote comes from the code, as
+/// the paper does not say how to mix sparse and dense messages. Nor does it give the averaging factor, which is 1/10 here. The code
+/// averages from the start of the epoch.
 template <class T>
-class AdaptiveCut {
+class AdaptiveTopK {
  public:
-  /// share: of a tensor's coordinates that are sent, at least one. Records the steps.
-  AdaptiveCut(Context<T>& ctx, double delta, double share, bool has_memory)
+  /// Sends the fraction `share` of each tensor, and at least one coordinate. Records the number of sparse steps.
+  AdaptiveTopK(Context<T>& ctx, double delta, double share, bool has_memory)
       : ctx_(ctx), delta_(delta), has_memory_(has_memory), updates_(ctx) {
     for (const Tensor& tensor : ctx.layout().tensors()) {
       if (tensor.offset >= ctx.exchanged()) break;
@@ -99,10 +95,10 @@ class AdaptiveCut {
     ctx.record("steps_cut", "steps so far in which the largest coordinates alone were sent", [this](int i) { return of(i)[1]; });
   }
 
-  /// Null in a step that cuts nothing; otherwise sum_i weight[i] gradient(i), ctx.exchanged() elements of ctx.gradient().
+  /// Returns sum_i weight[i] gradient(i) in the first ctx.exchanged() elements of ctx.gradient(), or null in a dense step.
   const T* sum_of(const Vectors<T>& gradient, const std::vector<double>& weight) {
-    T* const sum = ctx_.gradient();  // and until then zero
-    ctx_.memory().zero(sum, ctx_.layout().size() * static_cast<int64_t>(sizeof(T)));
+    T* const sum = ctx_.gradient();  // serves as the zero vector until the end
+    ctx_.zero(sum, ctx_.layout().size());
     std::vector<int64_t> votes;
     ctx_.for_each_worker([&](int i) {
       const double w = weight[static_cast<std::size_t>(i)], own = w * ctx_.distance(gradient(i), sum);
@@ -144,11 +140,11 @@ struct Scadles : Algorithm {
     if (p.number("delta") > 0) cut.emplace(ctx, p.number("delta"), p.number("share"), p.word("form") == "code");
   }
   Context<T>& ctx;
-  static constexpr int64_t kLeast = 8, kMost = 1024;  // samples of a batch
+  static constexpr int64_t kLeast = 8, kMost = 1024;  // batch size limits
   LocalStep<T> local{ctx};
   MeanOfAll<T> mean{ctx};
   std::optional<Injection<T>> injection;
-  std::optional<AdaptiveCut<T>> cut;
+  std::optional<AdaptiveTopK<T>> cut;
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
@@ -171,7 +167,7 @@ struct Scadles : Algorithm {
     sgd::Options optimizer = ctx.optimizer();
     optimizer.lr *= std::min(ctx.parameters().number("cap"), total / static_cast<double>(ctx.workers() * ctx.hyper().batch));
     ctx.for_each_worker([&](int i) {
-      ctx.copy(average, gradient(i), ctx.exchanged());  // behind it: the worker's own batch statistics
+      ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics
       ctx.step_of(optimizer, ctx.x(i), gradient(i), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
     });
   }
@@ -186,18 +182,17 @@ struct Scadles : Algorithm {
 
 const Registered<Scadles> scadles{
     {.name = "scadles",
-     .sentence = "on streams: batches as large as these are fast, weighted gradients, shared samples (Tyagi and Swany 2022)",
+     .sentence = "SGD on streams, with rate-proportional batches, weighted gradients and shared samples (Tyagi and Swany 2022)",
      .runs_on = complete_graph,
      .tested_on = "complete",
-     .parameters = {{"batch", "second", "second | arrived",
-                     "what a second of the stream brings, as published, or all that is there; 8 to 1024 samples"},
-                    {"cap", "1", "(0, inf)", "on the factor by which the learning rate follows the samples of a step; published: none"},
-                    {"buffer", "kept", "kept | truncated", "what has arrived and is in no batch: it waits, or is dropped"},
-                    {"sharers", "0", "[0, 1]", "share of the workers that send samples to all others"},
-                    {"shared", "0.5", "[0, 1]", "of a batch that they send"},
-                    {"delta", "0", "[0, 1]", "loss at which the largest coordinates alone are sent; 0: never; published: 0.3"},
-                    {"share", "0.1", "(0, 1]", "of a tensor's coordinates that are then sent"},
-                    {"form", "paper", "paper | code", "how that loss is measured, and whether what was cut off comes later"}},
+     .parameters = {{"batch", "second", "second | arrived", "one second of the stream (published), or all buffered samples; 8 to 1024"},
+                    {"cap", "1", "(0, inf)", "limit on scaling the learning rate with the total batch size; published: none"},
+                    {"buffer", "kept", "kept | truncated", "keep or drop the samples that are left after drawing a batch"},
+                    {"sharers", "0", "[0, 1]", "fraction of the workers that send samples to all others"},
+                    {"shared", "0.5", "[0, 1]", "fraction of its batch that such a worker sends"},
+                    {"delta", "0", "[0, 1]", "error up to which gradients are sparsified; 0: never; published: 0.3"},
+                    {"share", "0.1", "(0, 1]", "fraction of each tensor's coordinates that a sparse step sends"},
+                    {"form", "paper", "paper | code", "definition of that error; code also adds error feedback"}},
      .has_own_weights = true}};
 
 }  // namespace skewbench::train

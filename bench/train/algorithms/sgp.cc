@@ -5,8 +5,8 @@
 //
 // Assran, Loizou, Ballas, Rabbat, "Stochastic gradient push for distributed deep learning", ICML 2019, algorithm 1; epfml/relaysgd
 // algorithms.py push_sum, whose graph is exponential_one_peer: there w_i stays 1, and a lost message leaves a worker its own y_i.
-// Exchange k of step t is over the graph of phase e t + k, e exchanges a step; the published runs, with e = 2, took t (e + k), since
-// in 2 ** (i * (steps + j) % d) the bracket is in the wrong place: two steps of 16 workers do not average exactly.
+// With e exchanges per step, exchange k of step t should use the graph of phase e t + k. The published runs (e = 2) used t (e + k), because
+// of a misplaced bracket in 2 ** (i * (steps + j) % d). As a result, two steps of 16 workers do not average exactly.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -40,15 +40,15 @@ struct Sgp : Algorithm {
   }
 };
 
-const Registered<Sgp> sgp{{.name = "sgp",
-                           .sentence = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
-                           .runs_on = one_lane,
-                           .tested_on = "exponential_one_peer",
-                           .parameters = {{"exchanges", "2", "1 | 2", "rounds of averaging a step"},
-                                          {"offsets", "published", "intended | published",
-                                           "with two exchanges on a graph that changes: the next graph each time, or the "
-                                           "order that a misplaced bracket gave the published runs"}},
-                           .tolerates_message_loss = true,
-                           .has_own_weights = true}};
+const Registered<Sgp> sgp{
+    {.name = "sgp",
+     .sentence = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
+     .runs_on = one_lane,
+     .tested_on = "exponential_one_peer",
+     .parameters = {{"exchanges", "2", "1 | 2", "averaging rounds per step"},
+                    {"offsets", "published", "intended | published",
+                     "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a misplaced bracket)"}},
+     .tolerates_message_loss = true,
+     .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -1,13 +1,12 @@
-// SkewScout: the algorithm `over`, and a controller that turns its theta by what models lose on other workers' samples.
-//   each step: one of `over`, with theta; before every `travel`-th one models travel round a ring, and
-//     L = 1/n sum_i (accuracy of x_i - accuracy of x_(i-1), both on the same training samples of worker i)
-//     J(theta) = loss_weight max(0, L - bound) + bytes_weight C / M     C: bytes that a worker has sent a step since the last time,
-//     theta = a neighbour in the list of `over`, if it promises a lower J     M: those of a whole model to all others
+// SkewScout: a controller that tunes the parameter theta of the algorithm `over` by the accuracy that models lose on other shards.
+// Before every `travel`-th step, each model is sent to the next worker in a ring, and
+//   L = 1/n sum_i (accuracy of x_i - accuracy of x_(i-1), both on the same training samples of worker i)
+//   J(theta) = loss_weight max(0, L - bound) + bytes_weight C / M     C: bytes per worker and step since the last probe
+//   theta = an adjacent value in the list, if its expected J is lower   M: bytes of sending a whole model to all others
 //
-// Hsieh et al., ICML 2020; their public code has no such controller. Travelling models, the estimate and the goal are the paper's; J, its
-// weights and bound, the lists and hill climbing are from memory of it. Ours: how often models travel, how many samples, and what a
-// neighbour promises: the J last seen there; where none was, the least there is if it lies in the direction that helps (looser while L is
-// within the bound), and a whole model more if not. fedavg's models are equal after an average: they travel before a step that may have it.
+// Hsieh et al., ICML 2020; their public code has no controller. Model travelling, the estimate and the goal are from the paper. J, its
+// weights and bound, the lists and hill climbing are recalled from it. The interval, the sample count and the expected J are ours. Probes
+// come before a step, because fedavg's models are equal after a step that averages.
 #include <cmath>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -15,11 +14,11 @@
 
 namespace skewbench::train {
 
-/// What models lose on other workers' training samples: each travels one place round a ring, and is compared with its host's own.
+/// Measures the accuracy loss on other shards: each model moves one place along a ring and is compared with the receiver's.
 template <class T>
 class TravellingModels {
  public:
-  /// On a complete graph.
+  /// Requires a complete graph.
   explicit TravellingModels(Context<T>& ctx)
       : ctx_(ctx), channel_(ctx.exchange().open({.name = "traveller",
                                                  .addressing = exchange::Addressing::per_edge,
@@ -28,39 +27,39 @@ class TravellingModels {
                                                  .fixed_length = false})),
         sent_(ctx.state().declare_worker("sent_before_travelling", ScalarType::i64, 1, Location::host)) {}
 
-  struct Journey {
-    double loss = 0;  ///< accuracy of x_i less that of x_(i-1) on the same training samples of worker i, as a fraction, mean over i
-    double sent = 0;  ///< bytes that a worker has sent since the last journey, mean over all. Journeys count as sent, but not here
+  struct Probe {
+    double loss = 0;  ///< L above, as a fraction
+    double sent = 0;  ///< mean bytes per worker since the last probe, excluding the probes' own payload
   };
-  /// One journey, the same result on every rank. The `samples` of each worker are drawn apart, so that no batch notices; equal models lose
-  /// exactly 0. Not for a worker alone. Where the task has no classes, the mean loss takes accuracy's place.
-  Journey travel(int64_t samples) {
+  /// Collective; needs at least two workers. Draws `samples` samples per worker without affecting the training batches. Equal models lose
+  /// exactly 0. Tasks without classes use the mean loss instead of the accuracy.
+  Probe travel(int64_t samples) {
     const auto sent = [&](int i) { return ctx_.meter().ledger.sent_by(i).payload; };
     const auto before = [&](int i) -> int64_t& { return ctx_.state().template worker<int64_t>(sent_, i)[0]; };
     const int n = ctx_.workers();
-    std::vector<Journey> journeys;
+    std::vector<Probe> probes;
     ctx_.for_each_worker([&](int i) {
-      journeys.push_back({0, static_cast<double>(sent(i) - before(i))});
+      probes.push_back({0, static_cast<double>(sent(i) - before(i))});
       for (int to = 0; to < n; ++to)
         if (to != i) ctx_.exchange().post(channel_, i, to, {ctx_.x(i), to == (i + 1) % n ? ctx_.layout().size() : 0});
     });
     ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
     ctx_.for_each_worker([&](int i) {
-      const Batch& batch = draw_apart(i, samples);
+      const Batch& batch = draw_probe_batch(i, samples);
       const T* visitor = ctx_.exchange().received(channel_, (i + n - 1) % n, i).template as<T>();
-      journeys[static_cast<std::size_t>(i - ctx_.first())].loss = accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
+      probes[static_cast<std::size_t>(i - ctx_.first())].loss = accuracy(i, ctx_.x(i), batch) - accuracy(i, visitor, batch);
     });
-    Journey mean;
-    for (const Journey& of_worker : ctx_.all_gather(journeys)) mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
+    Probe mean;
+    for (const Probe& of_worker : ctx_.all_gather(probes)) mean.loss += of_worker.loss / n, mean.sent += of_worker.sent / n;
     ctx_.for_each_worker([&](int i) { before(i) = sent(i); });
     return mean;
   }
 
  private:
-  const Batch& draw_apart(int worker, int64_t count) {
+  const Batch& draw_probe_batch(int worker, int64_t count) {
     Random random(ctx_.hyper().seed, static_cast<uint32_t>(worker), static_cast<uint32_t>(ctx_.step()), Purpose::travelling);
     std::vector<int64_t> numbers(static_cast<std::size_t>(count));
-    for (int64_t& number : numbers) number = static_cast<int64_t>(random.below(static_cast<uint64_t>(ctx_.feed().share_size(worker))));
+    for (int64_t& number : numbers) number = static_cast<int64_t>(random.below(static_cast<uint64_t>(ctx_.feed().shard_size(worker))));
     return ctx_.feed().batch_of(worker, numbers);
   }
 
@@ -86,9 +85,9 @@ struct SkewScout : Algorithm {
   const TunableParameter& tunable = over.tunable;
   const std::unique_ptr<Algorithm> algorithm = make_algorithm(over, ctx);
   TravellingModels<T> models{ctx};
-  int64_t& theta = ctx.template shared_record<int64_t>("theta")[0];  // its place in the list
+  int64_t& theta = ctx.template shared_record<int64_t>("theta")[0];  // index into the list
   double& loss = ctx.template shared_record<double>("accuracy_loss")[0];
-  const std::span<double> seen = ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // J of each, when last used
+  const std::span<double> seen = ctx.template shared_record<double>("objective", std::ssize(tunable.values));  // the last J of each value
   static constexpr double kNever = -1;
 
   int64_t steps_since_average() const override { return algorithm->steps_since_average(); }
@@ -106,7 +105,8 @@ struct SkewScout : Algorithm {
     algorithm->step();
   }
 
-  double promised(int64_t to) const {
+  /// Returns the last J seen. An untried value gets 0 in the helpful direction (looser while L <= bound), else one model more than now.
+  double expected(int64_t to) const {
     const bool helps = (to > theta) == (loss <= number("bound"));
     return seen[place(to)] != kNever ? seen[place(to)] : helps ? 0 : seen[place(theta)] + number("bytes_weight");
   }
@@ -115,9 +115,9 @@ struct SkewScout : Algorithm {
     const std::string& controller = ctx.parameters().word("controller");
     const int64_t tighter = std::max<int64_t>(theta - 1, 0), looser = std::min<int64_t>(theta + 1, std::ssize(seen) - 1);
     Random random(ctx.hyper().seed, 0, static_cast<uint32_t>(ctx.step()), Purpose::control);
-    const bool takes_looser = controller == "climb" ? promised(looser) < promised(tighter) : random.uniform() < 0.5;
+    const bool takes_looser = controller == "climb" ? expected(looser) < expected(tighter) : random.uniform() < 0.5;
     const int64_t to = controller == "none" ? theta : takes_looser ? looser : tighter;
-    const double worse = promised(to) - promised(theta), travels = static_cast<double>(ctx.step() + 1) / number("travel");
+    const double worse = expected(to) - expected(theta), travels = static_cast<double>(ctx.step() + 1) / number("travel");
     const double temperature = controller == "anneal" ? number("bytes_weight") / travels : 0;
     return worse < 0 || random.uniform() < std::exp(-worse / temperature) ? to : theta;
   }
@@ -128,17 +128,17 @@ struct SkewScout : Algorithm {
 
 const Registered<SkewScout> skewscout{
     {.name = "skewscout",
-     .sentence = "another algorithm, whose theta follows what models lose on other workers' samples (Hsieh et al. 2020)",
+     .sentence = "tunes another algorithm's communication by the accuracy that models lose on other shards (Hsieh et al. 2020)",
      .runs_on = complete_graph,
      .tested_on = "complete",
-     .parameters = {{"over", "gaia", "", "the other algorithm; its parameters can follow, theta among them: the first one"},
-                    {"travel", "20", "1 ..", "steps between two journeys of the models"},
-                    {"probe", "100", "1 ..", "training samples of each worker on which its model and its visitor are compared"},
-                    {"bound", "0.05", "[0, inf)", "of the accuracy lost on them, as a fraction"},
-                    {"loss_weight", "50", "[0, inf)", "of what is lost beyond it"},
-                    {"bytes_weight", "1", "[0, inf)", "of the bytes sent, in whole models"},
+     .parameters = {{"over", "gaia", "", "the algorithm to tune; its parameters may follow, including the initial theta"},
+                    {"travel", "20", "1 ..", "steps between probes, in which each model visits the next worker"},
+                    {"probe", "100", "1 ..", "training samples per worker on which the two models are compared"},
+                    {"bound", "0.05", "[0, inf)", "tolerated accuracy loss, as a fraction"},
+                    {"loss_weight", "50", "[0, inf)", "weight of the accuracy loss above the bound"},
+                    {"bytes_weight", "1", "[0, inf)", "weight of the bytes sent, measured in whole models"},
                     {"controller", "climb", "climb | stochastic | anneal | none",
-                     "to the better neighbour; to a random one if it is better; or sometimes to a worse one, ever more seldom; to none"}},
+                     "search for theta: hill climbing, stochastic hill climbing, simulated annealing, or none"}},
      .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -1,10 +1,10 @@
-// SlowMo: D-PSGD's step, and every so many steps a slower one from the exact mean of all models, with a momentum of its own:
+// SlowMo: D-PSGD, plus a periodic slow step with its own momentum, taken from the exact mean of all models:
 //   m = sum_i x_i / n
 //   u = beta u + (z - m) / lr
 //   z = z - alpha lr u,  x_i = z            z starts as the common initial model, u as 0
 // Wang et al., "SlowMo: Improving communication-efficient distributed SGD with slow momentum", ICLR 2020, arXiv 1910.00643, algorithm 1.
-// The rule as in epfml/quasi-global-momentum decentralized_sgd.py, which fires first; every = 48, beta = 0.5, alpha = 1 are the defaults
-// of the authors' own code (facebookresearch/fairscale, SlowMoDistributedDataParallel), which fires last. Local momenta stay as they are.
+// The rule follows epfml/quasi-global-momentum decentralized_sgd.py (fires=first). The defaults every = 48, beta = 0.5 and alpha = 1 are
+// from the authors' code (facebookresearch/fairscale, SlowMoDistributedDataParallel; fires=last). Local momenta are kept.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 
@@ -27,7 +27,7 @@ struct SlowMo : Algorithm {
   void step() override {
     ++since_average;
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
-    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;  // a rate of 0 has moved nothing, and nothing can be divided by it
+    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;  // nothing moves at a learning rate of 0, and we divide by it
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();
@@ -40,13 +40,13 @@ struct SlowMo : Algorithm {
 
 const Registered<SlowMo> slowmo{
     {.name = "slowmo",
-     .sentence = "d_psgd, and now and then a slower step with a momentum of its own from the exact mean of all models (Wang et al. 2020)",
+     .sentence = "d_psgd with a periodic slow momentum step from the exact mean of all models (Wang et al. 2020)",
      .runs_on = any_graph,
      .tested_on = "ring",
      .parameters = {
-         {"every", "48", "1 ..", "steps between two slow ones"},
-         {"slow_momentum", "0.5", "[0, 1)", "of the slow steps; its authors found 0.2 best for 4 workers, 0.6 for 16"},
-         {"slow_rate", "1", "(0, 10]", "of the slow steps, times the learning rate"},
-         {"fires", "first", "first | last", "a slow step ends steps 0, every, 2 every ..., or steps every - 1, 2 every - 1 ..."}}}};
+         {"every", "48", "1 ..", "steps between slow steps"},
+         {"slow_momentum", "0.5", "[0, 1)", "momentum of the slow steps; the authors found 0.2 best for 4 workers and 0.6 for 16"},
+         {"slow_rate", "1", "(0, 10]", "slow step size, as a multiple of the learning rate"},
+         {"fires", "first", "first | last", "take the slow step after the first or the last step of each period"}}}};
 
 }  // namespace skewbench::train

@@ -1,7 +1,7 @@
-// A few coordinates of every worker's vector, told to all others: what Gaia and DGC send.
+// Broadcasts selected coordinates of every worker's vector, for Gaia and DGC.
 //
-// MESSAGE: the values of all parts, then their indices within their part, int32: 64 bits a coordinate in float. A part that is sent
-// whole has no indices. The receiver knows the parts, or tells them from the message's length.
+// A message holds the values of all parts, then their int32 indices within each part: 64 bits per float coordinate. A part that is sent
+// whole has no indices. The receiver either knows the parts or infers them from the message length.
 #pragma once
 
 #include <algorithm>
@@ -20,13 +20,13 @@ namespace skewbench::train {
 /// A range of the flat vector of which k coordinates are sent.
 struct SparsePart {
   int64_t offset, count, k;
-  bool is_whole = false;  ///< all of them, always: k == count
+  bool is_whole = false;  ///< always dense: k == count
 };
 
 template <class T>
 class SparseUpdates {
  public:
-  /// Over what the run exchanges. On a complete graph.
+  /// Covers the exchanged elements. Requires a complete graph.
   explicit SparseUpdates(Context<T>& ctx)
       : ctx_(ctx), memory_(ctx.memory()), indices_(memory_, ctx.exchanged()), found_(memory_, 1), ignored_(memory_, ctx.exchanged()),
         messages_(static_cast<std::size_t>(ctx.last() - ctx.first())) {
@@ -35,19 +35,18 @@ class SparseUpdates {
         ctx.exchange().open({.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
-  /// out = base + share (to - from) over what is exchanged. Running statistics among it count 1/n whatever the share: a sum over workers
+  /// out = base + share (to - from) over the exchanged elements. Running statistics always get the weight 1/n, because a sum over workers
   /// could make a variance negative.
   void accumulate(double share, const T* from, const T* to, const T* base, T* out) {
     const int64_t begin = ctx_.layout().statistics_begin();
-    const auto sum = [&](int64_t at, int64_t count, T weight) {  // in this order the difference of two near vectors is not rounded
+    const auto sum = [&](int64_t at, int64_t count, T weight) {  // this order keeps the difference of close vectors exact
       mix({{to + at, 1, weight}, {from + at, 1, -weight}, {base + at, 1, 1}}, count, out + at);
     };
     sum(0, begin, static_cast<T>(share));
     if (ctx_.exchanged() > begin) sum(begin, ctx_.exchanged() - begin, T{1} / static_cast<T>(ctx_.workers()));
   }
 
-  /// Makes the next message of `worker` of the largest coordinates of each part (kernels/quantize/sparse.h; doubles are compared as
-  /// floats), and leaves zeros in v.
+  /// Moves the largest coordinates of each part from v into the worker's next message, leaving zeros. Doubles are compared as floats.
   void take_largest(int worker, const std::vector<SparsePart>& parts, T* v) {
     int32_t* indices = indices_.data();
     for (const SparsePart& part : parts) {
@@ -64,8 +63,8 @@ class SparseUpdates {
     take(worker, parts, v);
   }
 
-  /// Makes it of the coordinates where v is more than `threshold` of w (kernels/quantize/sparse.h); where these are half of all
-  /// parameters, of the whole vector, which is then no longer.
+  /// Moves the coordinates with |v / w| > threshold into the message (kernels/quantize/sparse.h). If at least half of the parameters
+  /// qualify, it takes the whole vector, which needs no more bytes.
   void take_significant(int worker, double threshold, const T* w, T* v) {
     const int64_t count = ctx_.exchanged();
     int64_t found = 0;
@@ -74,13 +73,13 @@ class SparseUpdates {
     take(worker, {significant_part(2 * found >= ctx_.layout().parameters() ? count : elements(found, found))}, v);
   }
 
-  /// What a message of this length has in take_significant().
+  /// Infers the part from the length of a take_significant() message.
   SparsePart significant_part(int64_t length) const {
     const int64_t count = ctx_.exchanged(), size = sizeof(T);
     return length == count ? SparsePart{0, count, count, true} : SparsePart{0, count, length * size / (size + 4)};
   }
 
-  /// Zeros in `vector` wherever the worker's message took a coordinate by its index.
+  /// Zeroes `vector` at the indices in the worker's message.
   void clear_taken(int worker, T* vector) {
     const Message& message = of(worker);
     walk(message.parts, message.data.data(), [&](const SparsePart& part, const T*, const int32_t* indices) {
@@ -93,14 +92,14 @@ class SparseUpdates {
     ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
   }
 
-  /// out += the messages of all workers by ascending id, that of `to` only if `with_own`. parts_of(length) -> std::vector<SparsePart>
+  /// Adds all workers' messages to `out` in worker order, skipping `to` unless `with_own`. parts_of(length) returns a message's parts.
   template <class PartsOf>
   void add(int to, bool with_own, PartsOf parts_of, T* out) {
     for (int from = 0; from < ctx_.workers(); ++from) {
       if (from == to && !with_own) continue;
       const exchange::Slice slice =
           from == to ? exchange::Slice{of(to).data.data(), of(to).length} : ctx_.exchange().received(channel_, from, to);
-      REQUIRE(!slice.lost(), "{} has no rule for lost messages, and worker {} lost the one of worker {}", ctx_.parameters().spelling(), to,
+      REQUIRE(!slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}", ctx_.parameters().spelling(), to,
               from);
       walk(parts_of(slice.count), slice.as<T>(), [&](const SparsePart& part, const T* values, const int32_t* indices) {
         T* const at = out + part.offset;
@@ -119,7 +118,7 @@ class SparseUpdates {
   template <class Arguments>
   void run(const Arguments& arguments) {
     if constexpr (std::is_same_v<T, float>) quantize::run(memory_, arguments);
-    else quantize::run_host(arguments);  // doubles lie on the host
+    else quantize::run_host(arguments);  // doubles are always on the host
   }
   void mix(std::initializer_list<mix::Input<T>> inputs, int64_t count, T* out) {
     mix::mix<T>(memory_, std::span(inputs.begin(), inputs.size()), count, out, 1);
@@ -146,14 +145,14 @@ class SparseUpdates {
     run(quantize::Take<T>{{part.count, part.k}, indices, v + part.offset, values});
   }
 
-  /// The message from the chosen indices_.
+  /// Builds the message from indices_.
   void take(int worker, std::vector<SparsePart> parts, T* v) {
     int64_t values = 0, indices = 0;
     for (const SparsePart& part : parts) values += part.k, indices += part.is_whole ? 0 : part.k;
     Message& message = of(worker);
     message.length = elements(values, indices);
     if (message.data.size() < message.length)
-      message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // it grows seldom
+      message.data.at_least(std::min(2 * ctx_.exchanged(), message.length * 5 / 4));  // headroom makes reallocation rare
     T* const data = message.data.data();
     memory_.copy(data + values, indices_.data(), 4 * indices);
     walk(parts, data, [&](const SparsePart& part, const T* at, const int32_t* chosen) {
@@ -167,7 +166,7 @@ class SparseUpdates {
 
   Context<T>& ctx_;
   Memory memory_;
-  Buffer<int32_t> indices_;  // chosen for the message that is being made
+  Buffer<int32_t> indices_;  // for the message being built
   Buffer<int64_t> found_;
   Buffer<T> ignored_;
   std::vector<Message> messages_;  // [local worker]

@@ -1,12 +1,12 @@
-// SplitNN: a network cut in two. Every worker has its first layers a, one server, worker 0 of a star, the others, b. Workers take turns:
+// SplitNN: every worker holds the first layers a, and a server (worker 0 of a star) holds the remaining layers b. Workers take turns:
 //   h         = first(a; samples of j)             on worker j; up, with the labels
 //   g_b, dh   = gradient of loss(last(b; h))       on the server; dh down
 //   g_a       = gradient by dh                     on worker j
-//   a, b      = sgd_step(a, g_a), sgd_step(b, g_b) each where it is; then a goes up, and down to the next worker
+//   a, b      = sgd_step(a, g_a), sgd_step(b, g_b) locally; then a moves to the next worker via the server
 //
-// Vepakomma, Gupta, Swedish, Raskar, "Split learning for health", arXiv 1812.00564. ITS TEXT WAS NOT AT HAND: this is the vanilla form, as
-// others describe it. What the optimiser and batch norm keep of the first layers goes along with them (ours), so a step is n ordinary ones
-// of the whole network, on one worker's batch each. The server has samples of its own, and its own turn sends nothing.
+// Vepakomma, Gupta, Swedish, Raskar, "Split learning for health", arXiv 1812.00564. THE PAPER WAS NOT AVAILABLE, so this is the vanilla
+// form as others describe it. We also pass on the first layers' optimiser state and running statistics. A step therefore equals n ordinary
+// steps of the whole network, one per worker. The server has a shard too, and its own turn sends nothing.
 #include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -36,7 +36,7 @@ struct SplitNN : Algorithm {
 
   static BasicNetwork<T>& network_of(Task<T>& task) {
     BasicNetwork<T>* const network = task.network_to_cut();
-    REQUIRE(network, "splitnn cuts a network in two, and --device cuda --kernels ref has none on the device");
+    REQUIRE(network, "splitnn needs the network on the device, so it does not support --device cuda --kernels ref");
     return *network;
   }
   int open(const char* name, int64_t bound, int64_t element_bytes = sizeof(T), Location location = Location::compute) {
@@ -74,7 +74,7 @@ struct SplitNN : Algorithm {
   void take_turn(int j) {
     const bool is_worker = is_here(j), is_server = is_here(0);
     const double work = static_cast<double>(batch);
-    const int64_t before = ctx.step() * batch;  // samples of j, for what layers draw by chance
+    const int64_t before = ctx.step() * batch;  // samples that j has drawn, which key the layers' random numbers
     const T* h = nullptr;
     const int32_t* of_samples = nullptr;
     if (is_worker) {
@@ -86,10 +86,10 @@ struct SplitNN : Algorithm {
             {batch, reinterpret_cast<const uint8_t*>(own.samples), own.labels, nullptr, own.changes, own.change, j, before});
       });
     }
-    tell(j, 0, {{activations, crossing, h}, {labels, batch, of_samples}});
+    send(j, 0, {{activations, crossing, h}, {labels, batch, of_samples}});
     const T* dh = nullptr;
     if (is_server) {
-      if (j > 0) h = heard<T>(activations, j, 0), of_samples = heard<int32_t>(labels, j, 0);
+      if (j > 0) h = received<T>(activations, j, 0), of_samples = received<int32_t>(labels, j, 0);
       clear_gradient();
       double loss = 0;
       dh = ctx.compute(0, work * (1 - cut.work), [&] {
@@ -101,62 +101,62 @@ struct SplitNN : Algorithm {
       ctx.record_loss(0, loss);
       if (j > 0) update(0, j);
     }
-    tell(0, j, {{activations, crossing, dh}});
+    send(0, j, {{activations, crossing, dh}});
     if (!is_worker) return;
-    if (j > 0) dh = heard<T>(activations, 0, j), clear_gradient();
+    if (j > 0) dh = received<T>(activations, 0, j), clear_gradient();
     ctx.compute(j, work * cut.work * 2 / 3, [&] { network.backward_from(cut.layers, dh, batch, ctx.gradient()); });
     update(j, j);
   }
 
   bool is_here(int worker) const { return ctx.exchange().placement().hosts(worker); }
-  void clear_gradient() { ctx.memory().zero(ctx.gradient(), ctx.layout().size() * static_cast<int64_t>(sizeof(T))); }
+  void clear_gradient() { ctx.zero(ctx.gradient(), ctx.layout().size()); }
 
-  /// The optimiser's step of the layers that worker i has; of the others nobody reads what becomes of them.
+  /// Takes an optimiser step on worker i. The result is unused for layers that it does not hold.
   void update(int i, int turn) {
     sgd::Options optimizer = ctx.optimizer();
     optimizer.correct_moments(ctx.step() * ctx.workers() + turn);
     ctx.step_of(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local.momentum(i)}, {local.second_moment(i)});
   }
 
-  /// The first layers, and what belongs to them.
+  /// Sends the first layers with their moments and statistics.
   void hand_over(int from, int to) {
     std::vector<Message> messages;
     for (const auto& [channel, count, of] : handed_over) messages.push_back({channel, count, is_here(from) ? of(from) : nullptr});
-    tell(from, to, messages);
+    send(from, to, messages);
     if (!is_here(to)) return;
-    for (const auto& [channel, count, of] : handed_over) ctx.copy(heard<T>(channel, from, to), of(to), count);
+    for (const auto& [channel, count, of] : handed_over) ctx.copy(received<T>(channel, from, to), of(to), count);
   }
 
   struct Message {
     int channel;
     int64_t count;
-    const void* data;  ///< where the sender is
+    const void* data;  ///< valid on the sender's rank
   };
-  /// One worker speaks to one other, and all others are silent.
-  void tell(int from, int to, const std::vector<Message>& messages) {
+  /// Runs a round in which only one edge carries data.
+  void send(int from, int to, const std::vector<Message>& messages) {
     if (from == to) return;
     std::vector<int> channels;
     for (const auto& [channel, count, data] : messages) {
       channels.push_back(channel);
       for (const topology::Edge& edge : ctx.exchange().topology().graph(0).edges()) {
-        const bool is_it = edge.from == from && edge.to == to;
-        if (is_here(edge.from)) ctx.exchange().post(channel, edge.from, edge.to, {is_it ? data : ctx.initial(), is_it ? count : 0});
+        const bool is_active = edge.from == from && edge.to == to;
+        if (is_here(edge.from)) ctx.exchange().post(channel, edge.from, edge.to, {is_active ? data : ctx.initial(), is_active ? count : 0});
       }
     }
     ctx.exchange().run(/*phase=*/0, channels);
   }
   template <class Element>
-  const Element* heard(int channel, int from, int to) const {
+  const Element* received(int channel, int from, int to) const {
     return ctx.exchange().received(channel, from, to).template as<Element>();
   }
 };
 
 const Registered<SplitNN> splitnn{
     {.name = "splitnn",
-     .sentence = "each worker has the first layers, one server the others; activations and their gradients travel (Vepakomma et al. 2018)",
+     .sentence = "workers hold the first layers and a server the rest; they exchange activations and gradients (Vepakomma et al. 2018)",
      .runs_on = star,
      .tested_on = "star",
-     .parameters = {{"layers", "3", "1 ..", "that a worker has, at most: the cut is where a single activation crosses"}},
+     .parameters = {{"layers", "3", "1 ..", "maximum number of layers on a worker; only one activation may cross the cut"}},
      .has_own_weights = true,
      .sends_samples = true}};
 

@@ -1,11 +1,9 @@
-// A cut network learns what the whole one does on one worker's batch after the other's, to the bit; bytes by hand.
+// Tests that a split network matches the whole network, trained on the workers' batches in turn, bit for bit. Also checks byte counts.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 namespace {
@@ -13,12 +11,12 @@ namespace {
 constexpr int kWorkers = 4, kBatch = 5, kSteps = 3;
 
 Settings settings_of(const std::string& model, int layers, const std::string& options = "") {
-  return check_options(from_case_string(fmt::format("train:synthetic:{}/star/n{}/label:60/splitnn:layers={}/seed2/batch={}/lr=0.05{}",
-                                                    model, kWorkers, layers, kBatch, options)));
+  return parse_case(fmt::format("train:synthetic:{}/star/n{}/label:60/splitnn:layers={}/seed2/batch={}/lr=0.05{}", model, kWorkers, layers,
+                                kBatch, options));
 }
 
-/// Ordinary steps of one network, whose moments know no workers.
-std::vector<float> steps_of_the_whole(const Settings& settings, const CaseData& data) {
+/// Trains a single network with a single set of moments.
+std::vector<float> train_unsplit(const Settings& settings, const CaseData& data) {
   const auto task = make_task<float>(settings, data.dataset);
   const Layout& layout = task->layout();
   StateTable state(0, kWorkers);
@@ -35,7 +33,7 @@ std::vector<float> steps_of_the_whole(const Settings& settings, const CaseData& 
   return x;
 }
 
-TEST(SplitNN, LearnsWhatTheWholeNetworkDoes) {
+TEST(SplitNN, MatchesTheWholeNetwork) {
   for (const auto& [model, layers, options] : {std::tuple{"6x6x1,3,60,20/logistic/none", 1, ""},
                                                {"6x6x1,3,60,20/mlp/none", 1, "/optimizer=adam"},
                                                {"12x12x2,3,60,20/lenet/none", 5, "/augment=mirror+crop:2"},
@@ -45,11 +43,7 @@ TEST(SplitNN, LearnsWhatTheWholeNetworkDoes) {
     SCOPED_TRACE(settings.case_string);
     const CaseData data = load_case(settings);
     const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = kSteps});
-    if (outcome.first == 0) {
-      const std::vector<float> want = steps_of_the_whole(settings, data);
-      const Comparison same = compare_bits(std::span(outcome.x[0]), std::span(want));
-      EXPECT_TRUE(same.ok) << same.summary;
-    }
+    if (outcome.first == 0) expect_same(outcome.x[0], train_unsplit(settings, data), "the server's model");
     EXPECT_EQ(outcome.full.consensus_distance, 0) << "every worker is evaluated with the whole model";
     EXPECT_EQ(outcome.full.loss, std::vector<double>(kWorkers, outcome.full.loss_of_average));
   }
@@ -59,7 +53,7 @@ TEST(SplitNN, SendsActivationsTheirGradientsAndTheFirstLayers) {
   for (const auto& [layers, activation, first_layers] : {std::tuple{1, 128, 36 * 128 + 128}, {2, 3, 4736 + 3 * 128 + 3}})
     for (const int moments : {0, 1}) {
       const Settings settings = settings_of("6x6x1,3,60,20/mlp/none", layers, moments ? "" : "/momentum=0");
-      const Outcome outcome = train(settings, load_case(settings), *exchange::test_communicator(), {.steps = kSteps, .evaluate = false});
+      const Outcome outcome = train(settings, *exchange::test_communicator(), {.steps = kSteps, .evaluate = false});
       const int64_t handed_over = 4 * (1 + moments) * first_layers, down = 4 * kBatch * activation + handed_over,
                     up = down + 4 * kBatch;  // labels
       EXPECT_EQ(outcome.payload, (std::vector<int64_t>{kSteps * 3 * down, kSteps * up, kSteps * up, kSteps * up}));

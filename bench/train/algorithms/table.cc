@@ -9,14 +9,14 @@ namespace skewbench::train {
 
 namespace {
 
-std::vector<AlgorithmEntry>& table() {  // made by the first registration, whichever file's that is
+std::vector<AlgorithmEntry>& table() {  // constructed on first use, because files register in any order
   static std::vector<AlgorithmEntry> entries;
   return entries;
 }
 
 constexpr const char* kOver = "over";
 
-/// What a parameter `over` of the entry names, in this text or by default; null where there is none.
+/// Returns the tunable algorithm that the parameter `over` names, explicitly or by default. Null if there is none.
 const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string& argument) {
   const auto over = std::ranges::find(entry.parameters, kOver, &Parameter::name);
   if (over == entry.parameters.end()) return nullptr;
@@ -62,14 +62,13 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
 void any_graph(const topology::Topology&) {}
 
 void one_graph(const topology::Topology& topology) {
-  REQUIRE(topology.lanes == 1 && topology.period == 1, "sums over neighbours are kept from step to step, and on {} the neighbours change",
-          topology.name);
+  REQUIRE(topology.lanes == 1 && topology.period == 1, "it needs fixed neighbours, but they change on {}", topology.name);
 }
 
 void complete_graph(const topology::Topology& topology) {
   const int64_t n = topology.workers;
   const bool is_complete = topology.lanes == 1 && topology.period == 1 && std::ssize(topology.graph(0).edges()) == n * (n - 1);
-  REQUIRE(is_complete, "all workers exchange with all, and on {} they do not", topology.name);
+  REQUIRE(is_complete, "it needs a complete graph, which {} is not", topology.name);
 }
 
 void trees(const topology::Topology& topology) { relaysum::require_trees(topology); }
@@ -78,22 +77,22 @@ void star(const topology::Topology& topology) {
   const int n = topology.workers;
   const bool is_star = topology.lanes == 1 && topology.period == 1 && std::ssize(topology.graph(0).edges()) == 2 * (n - 1) &&
                        std::ssize(topology.graph(0).in(0)) == n - 1 && std::ssize(topology.graph(0).out(0)) == n - 1;
-  REQUIRE(is_star, "all workers talk to worker 0 alone, and on {} they do not", topology.name);
+  REQUIRE(is_star, "it needs a star around worker 0, which {} is not", topology.name);
 }
 
 void one_lane(const topology::Topology& topology) {
-  REQUIRE(topology.lanes == 1, "it sends whole vectors, and {} takes them apart over {} graphs", topology.name, topology.lanes);
+  REQUIRE(topology.lanes == 1, "it sends whole vectors, but {} splits them over {} graphs", topology.name, topology.lanes);
 }
 
 std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topology& topology) {
   try {
     entry.runs_on(topology);
   } catch (const Error& error) {
-    fail("{}: {}; it runs on --topology {}, for one", entry.name, error.what(), entry.tested_on);
+    fail("{}: {}; try --topology {}", entry.name, error.what(), entry.tested_on);
   }
   if (entry.eigenvalues_above < -1) return "";
   const topology::Spectrum spectrum = topology::spectrum(topology);
-  if (spectrum.smallest > entry.eigenvalues_above + 1e-9) return "";  // NaN is not, where weights are not symmetric
+  if (spectrum.smallest > entry.eigenvalues_above + 1e-9) return "";  // false for asymmetric weights (NaN)
   return fmt::format("{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}", entry.name,
                      entry.eigenvalues_above, topology.name,
                      spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
@@ -105,11 +104,11 @@ std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& cod
   std::string known;
   for (const AlgorithmEntry& other : table())
     if (other.codecs != Codecs::none)
-      known += fmt::format("{}{} (on --topology {}, for one)", known.empty() ? "" : " and ", other.name, other.tested_on);
-  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} sends what bears no codec; {} take one", codec.spelling(), entry.name, known);
+      known += fmt::format("{}{} (with --topology {})", known.empty() ? "" : " and ", other.name, other.tested_on);
+  REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.spelling(), entry.name, known);
   const bool is_difference = entry.codecs == Codecs::differences;
-  REQUIRE(!is_difference || codec.parameters().word("feedback") != "on",
-          "--codec {}: what {} does not send is part of its next message; leave feedback out", codec.spelling(), entry.name);
+  REQUIRE(!is_difference || codec.parameters().word("feedback") != "on", "--codec {}: {} has built-in error feedback; omit feedback=on",
+          codec.spelling(), entry.name);
   return is_difference || codec.has_feedback() ? codec.objection() : "";
 }
 

@@ -1,4 +1,4 @@
-// What tests try of an algorithm, from its registration alone. Included by tests only.
+// Derives an algorithm's test cases from its registration. Included by tests only.
 #pragma once
 
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace skewbench::train {
 
-/// Those that run on quadratics. What sends samples has a test of its own.
+/// Lists the algorithms that run on quadratics. Those that send samples have their own tests.
 inline std::vector<std::string> algorithm_names() {
   std::vector<std::string> names;
   for (const AlgorithmEntry& entry : algorithm_table())
@@ -16,8 +16,8 @@ inline std::vector<std::string> algorithm_names() {
   return names;
 }
 
-/// An algorithm or a codec with its defaults, then with each other word of each parameter, and with another number of each number. They
-/// come with small counts: what happens every 48 steps would not happen in a test. A count that is off by default is tried alone.
+/// Lists an algorithm or codec with its defaults, with every other keyword, and with a second value of each number. Counts are made small,
+/// so that periodic events occur in a short test. A count that is off by default is tested separately.
 template <class Entry>
 std::vector<std::string> variations(const Entry& entry) {
   const auto small = [](const Parameter& count) { return std::string(count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2"); };
@@ -39,7 +39,7 @@ std::vector<std::string> variations(const Entry& entry) {
   return all;
 }
 
-/// An algorithm as options of a case: with each of its variations, and with each codec that it takes.
+/// A test case: one variation of an algorithm, or the algorithm with one supported codec.
 struct Tried {
   std::string algorithm, options;
 };

@@ -79,12 +79,11 @@ TEST_F(CheckpointTest, EveryAlgorithmGoesOnToTheSameBitsOnAnotherNumberOfRanks) 
         for (int step = 5; step < 9; ++step) first.step(step / 4.0), second.step(step / 4.0);
 
         auto &one = first.context(), &other = second.context();
-        const auto one_losses = one.take_losses(), other_losses = other.take_losses();
+        EXPECT_EQ(one.take_losses(), other.take_losses());
         const auto size = static_cast<std::size_t>(one.layout().size());
         for (int i = std::max(one.first(), other.first()); i < std::min(one.last(), other.last()); ++i) {
           const Comparison same = compare_bits(std::span<const float>(other.x(i), size), std::span<const float>(one.x(i), size));
           EXPECT_TRUE(same.ok) << "worker " << i << ": " << same.summary;
-          EXPECT_EQ(one_losses[static_cast<std::size_t>(i - one.first())], other_losses[static_cast<std::size_t>(i - other.first())]);
           EXPECT_EQ(other.meter().ledger.sent_by(i).payload, one.meter().ledger.sent_by(i).payload);
         }
       }

@@ -19,7 +19,7 @@ constexpr std::string_view kPrefix = "train:";
 
 struct Segment {
   const char* option;
-  const char* mark;  // what stands before the value
+  const char* mark;  // prefix of the value
 };
 constexpr std::array<Segment, 8> kSegments = {
     {{"dataset", ""}, {"model", ""}, {"norm", ""}, {"topology", ""}, {"workers", "n"}, {"skew", ""}, {"algorithm", ""}, {"seed", "seed"}}};
@@ -33,16 +33,7 @@ bool is_number_after(const std::string& text, const std::string& mark) {
          std::all_of(text.begin() + static_cast<std::ptrdiff_t>(mark.size()), text.end(), [](unsigned char c) { return std::isdigit(c); });
 }
 
-std::vector<std::string> split_at_slashes(const std::string& text) {
-  std::vector<std::string> parts(1);
-  for (const char c : text) {
-    if (c == '/') parts.emplace_back();
-    else parts.back() += c;
-  }
-  return parts;
-}
-
-/// An option's value as a part of a file name: label100 for label:100.
+/// Converts an option value for use in a file name: label:100 becomes label100.
 std::string file_name_word(const std::string& value) {
   constexpr std::size_t kLongestWord = 24;
   std::string word;
@@ -56,23 +47,32 @@ std::string file_name_word(const std::string& value) {
 
 }  // namespace
 
+std::vector<std::string> split_at(char separator, const std::string& text) {
+  std::vector<std::string> parts(1);
+  for (const char c : text) {
+    if (c == separator) parts.emplace_back();
+    else parts.back() += c;
+  }
+  return parts;
+}
+
 std::string to_case_string(const Options& options) {
   for (const auto& [name, value] : options.all())
-    REQUIRE(value.find('/') == std::string::npos, "--{} cannot be '{}': slashes divide the parts of a case, and a file is named file:PATH",
+    REQUIRE(value.find('/') == std::string::npos, "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH",
             name, value);
   std::vector<std::string> parts;
   for (const Segment& segment : kSegments) parts.push_back(segment.mark + options.text(segment.option));
-  const Options standard;
+  const Options defaults;
   for (const auto& [name, value] : options.all())  // a std::map: sorted by name
-    if (!is_segment(name) && value != standard.text(name)) parts.push_back(name + "=" + value);
+    if (!is_segment(name) && value != defaults.text(name)) parts.push_back(name + "=" + value);
   return fmt::format("{}{}", kPrefix, fmt::join(parts, "/"));
 }
 
 Options from_case_string(const std::string& text) {
   REQUIRE(text.starts_with(kPrefix), "a case starts with '{}'; '{}' does not", kPrefix, text);
-  const std::vector<std::string> parts = split_at_slashes(text.substr(kPrefix.size()));
+  const std::vector<std::string> parts = split_at('/', text.substr(kPrefix.size()));
   REQUIRE(parts.size() >= kSegments.size() && is_number_after(parts[4], "n") && is_number_after(parts[7], "seed"),
-          "a case is train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED and then key=value; '{}' is not", text);
+          "a case has the form train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED[/key=value...], not '{}'", text);
   Options options;
   for (std::size_t i = 0; i < kSegments.size(); ++i) {
     REQUIRE(!parts[i].empty(), "the {} of case '{}' is empty", kSegments[i].option, text);
@@ -82,8 +82,8 @@ Options from_case_string(const std::string& text) {
   for (std::size_t i = kSegments.size(); i < parts.size(); ++i) {
     const std::size_t equals = parts[i].find('=');
     const std::string name = parts[i].substr(0, equals);
-    REQUIRE(equals != std::string::npos && !is_segment(name), "'{}' in case '{}' is no key=value", parts[i], text);
-    REQUIRE(name != "data", "a folder is no part of a case: --data beside --case, not '{}' in it", parts[i]);
+    REQUIRE(equals != std::string::npos && !is_segment(name), "'{}' in case '{}' is not a valid key=value", parts[i], text);
+    REQUIRE(name != "data", "a case cannot contain '{}': pass --data alongside --case", parts[i]);
     REQUIRE(given.insert(name).second, "case '{}' has {}= twice", text, name);
     options.set(name, parts[i].substr(equals + 1));
   }

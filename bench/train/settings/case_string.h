@@ -1,7 +1,7 @@
-// A case is a string that reruns itself:
+// A case string holds all options of a case, and `--case` reruns it:
 //   train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED[/key=value ...]
-// Every other option that is not at its default follows as key=value, sorted by key. No value holds a slash: files are named
-// by their content (partitions/value_name.h).
+// All other non-default options follow as key=value, sorted by key. Values contain no slashes, because files are identified by their
+// content (partitions/value_name.h).
 #pragma once
 
 #include <string>
@@ -10,11 +10,13 @@
 
 namespace skewbench::train {
 
-/// Refuses a value with a slash in it.
+/// Splits at every separator, and keeps empty parts.
+std::vector<std::string> split_at(char separator, const std::string& text);
+
+/// Throws if a value contains a slash.
 std::string to_case_string(const Options& options);
 
-/// The inverse. Options may come in any order and hold their default; anything else that to_case_string cannot have
-/// written is refused with a sentence that says which part.
+/// Parses a case string. Options may be in any order and may have default values. Errors name the malformed part.
 Options from_case_string(const std::string& text);
 
 /// The path of a case's result in `folder`, such as FOLDER/ring-d_psgd-label100-3f2a1c9e.h5. The digits match analysis/file_names.py.

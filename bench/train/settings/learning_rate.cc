@@ -26,7 +26,7 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
     if (name == "warmup" && has_argument && !has_second) {
       REQUIRE(!std::exchange(has_warmup, true), "--lr-schedule '{}' warms up twice", schedule);
       warmup_ = parse_duration(first, "the time in '" + part + "'");
-      REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule lasts fewer than 0 epochs", part);
+      REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule has a negative length", part);
     } else if (name == "inverse" && has_argument && !has_second) {
       halving_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(halving_.count > 0, "'{}' in --lr-schedule needs a positive number of epochs", part);
@@ -35,7 +35,8 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
       REQUIRE(decays_.back().from.count >= 0 && decays_.back().factor > 0,
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
-      fail("--lr-schedule is constant, or warmup:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS parts with commas between, not '{}'", part);
+      fail("--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS, not '{}'",
+           part);
     }
   }
 }

@@ -1,7 +1,7 @@
-// The learning rate over a run: `constant`, or parts with commas between them:
-//   warmup:EPOCHS        linear from 0 to the base rate over so many epochs, step by step
-//   decay:EPOCH:FACTOR   from that epoch on, times FACTOR
-//   inverse:EPOCHS       divided by 1 + epoch / EPOCHS: gamma / k in step k, where EPOCHS are those of one step
+// The learning rate schedule: `constant`, or a comma-separated list of these parts:
+//   warmup:EPOCHS        rises linearly from 0 to the base rate, step by step
+//   decay:EPOCH:FACTOR   multiplies by FACTOR from that epoch on
+//   inverse:EPOCHS       divides by 1 + epoch / EPOCHS; gives gamma / k in step k if EPOCHS is the length of one step
 // Each of these times may be given in steps instead: decay:5900steps:0.1 lowers the rate once 5,900 steps are done.
 #pragma once
 
@@ -17,16 +17,16 @@ struct Duration {
   bool is_steps = false;
 };
 
-/// Refuses malformed text; `what` names it in the error.
+/// Throws for malformed text. `what` names it in the error.
 Duration parse_duration(const std::string& text, const std::string& what);
 
 class LearningRate {
  public:
-  /// Refuses a rate that is not positive, and a schedule that is not of the form above, naming the part.
+  /// Throws if the rate is not positive or the schedule is malformed.
   LearningRate(double base, const std::string& schedule);
 
-  /// At a step; epochs are fractional: step / steps_per_epoch. The first step of a warm-up has rate 0, as in
-  /// epfml/relaysgd (its learning-rate schedule is evaluated before the step).
+  /// Returns the rate of a step, where epoch = step / steps_per_epoch. The first step of a warm-up has rate 0, as in epfml/relaysgd, which
+  /// evaluates its schedule before the step.
   double at(double epoch, int64_t step = 0) const;
 
  private:

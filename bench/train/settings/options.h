@@ -1,5 +1,5 @@
-// The driver's options, once: name, default, sentence. The command line, the case string, the result file's `config`
-// group and `--help` all read this table; nothing else knows a default.
+// The options that define a case. The command line, the help, the case string and the result file's `config` group all read this table.
+// Defaults are defined nowhere else.
 #pragma once
 
 #include <map>
@@ -9,22 +9,28 @@
 namespace skewbench::train {
 
 struct Option {
-  const char* name;      ///< without dashes
-  const char* standard;  ///< its default, as text
-  const char* sentence;
+  std::string name;           ///< without dashes
+  std::string default_value;  ///< "false" makes the option a flag
+  std::string help;
+  bool is_common = false;  ///< --help shows the first sentence of common options; --help-all shows everything
 };
+inline constexpr bool kCommon = true;
 
-const std::vector<Option>& option_table();
+struct OptionGroup {
+  std::string title;
+  std::vector<Option> options;
+};
+const std::vector<OptionGroup>& case_options();
 
-/// Every option's value, its numbers in one spelling: 0.1 for 1e-1. Constructed with the defaults.
+/// The value of every option, initially its default. Numbers are normalised: 1e-1 becomes 0.1.
 class Options {
  public:
   Options();
   const std::string& text(const std::string& name) const { return values_.at(name); }
   double number(const std::string& name) const;
   int64_t integer(const std::string& name) const;
-  bool flag(const std::string& name) const;  ///< "true" or "false"; anything else is refused
-  /// Refuses a name that is not in the table, with the nearest one.
+  bool flag(const std::string& name) const;  ///< throws unless the value is "true" or "false"
+  /// Throws for an unknown name, and suggests the nearest one.
   void set(const std::string& name, const std::string& value);
   const std::map<std::string, std::string>& all() const { return values_; }
   bool operator==(const Options&) const = default;

@@ -57,7 +57,7 @@ Norm parse_norm_option(const std::string& text, int64_t& groups) {
 /// "group_norm=two_pass" -> group_norm_forward and group_norm_backward.
 void pin(const std::string& wanted, device::Choice& choice) {
   const auto equals = wanted.find('=');
-  REQUIRE(equals != std::string::npos && equals > 0, "--kernels hand:OPERATION=VERSION,...: '{}' is no OPERATION=VERSION", wanted);
+  REQUIRE(equals != std::string::npos && equals > 0, "--kernels hand: '{}' does not have the form OPERATION=VERSION", wanted);
   const std::string name = wanted.substr(0, equals), idea = wanted.substr(equals + 1);
   std::vector<std::string> known;
   bool is_known = false;
@@ -72,25 +72,24 @@ void pin(const std::string& wanted, device::Choice& choice) {
   if (!is_known) fail_unknown("operation of --kernels", name, known);
 }
 
-/// "auto", "ref", and on a device "hand", "vendor", "hand:conv2d_forward=register_tiles,group_norm=two_pass". What stands before the = is
-/// an operation of device_operations() or the first words of several, which then all take that version. Refuses unknown names with the
-/// nearest, and versions that an operation does not have with those that it has.
+/// Parses "auto", "ref", and on a device "hand", "vendor" or "hand:conv2d_forward=register_tiles,group_norm=two_pass". A key is an
+/// operation, or a prefix that selects several. Throws for unknown operations and versions, and lists the known ones.
 device::Choice parse_kernels(const std::string& text, bool on_device) {
   const auto [name, versions, has_versions] = split_argument(text);
   const std::vector<std::string> of_host = {"auto", "ref"}, of_device = {"auto", "ref", "hand", "vendor"};
   if (std::find(of_device.begin(), of_device.end(), name) == of_device.end())
     fail_unknown("--kernels", name, on_device ? of_device : of_host);
   REQUIRE(on_device || std::find(of_host.begin(), of_host.end(), name) != of_host.end(),
-          "--kernels {} wants --device cuda; the host has auto and ref", name);
+          "--kernels {} requires --device cuda; the host supports auto and ref", name);
   REQUIRE(!has_versions || name == "hand", "--kernels {}: only hand takes versions", text);
   device::Choice choice{.vendor = name == "vendor", .ideas = {}};
   std::stringstream parts(versions);
   for (std::string part; std::getline(parts, part, ',');) pin(part, choice);
-  REQUIRE(!has_versions || !choice.ideas.empty(), "--kernels {}: the versions are missing, OPERATION=VERSION,...", text);
+  REQUIRE(!has_versions || !choice.ideas.empty(), "--kernels {}: the versions are missing; expected OPERATION=VERSION,...", text);
   return choice;
 }
 
-/// The names of the algorithms whose entry sets this field, with commas between.
+/// Lists the algorithms whose entry sets this field, separated by commas.
 template <class Field>
 std::string algorithms_with(Field AlgorithmEntry::* field) {
   std::vector<std::string> names;
@@ -130,7 +129,7 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
 }  // namespace
 
 Settings check_options(Options options, const std::string& data, bool is_only_named) {
-  // Quadratics and pca are data set and model at once: one of the two names is enough where the other is at its default.
+  // quadratics and pca are both dataset and model. Either option is enough if the other has its default.
   const Options standard;
   for (const auto& [one, other] : {std::pair{"dataset", "model"}, std::pair{"model", "dataset"}})
     for (const char* both : {"quadratics", "pca"})
@@ -142,17 +141,17 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   if (dataset == "quadratics") options.set("dataset", Parameters(dataset, quadratics_parameters(), parameters).spelling());
   if (dataset == "pca") options.set("dataset", Parameters(dataset, pca_parameters(), parameters).spelling());
   const bool has_functions = dataset == "quadratics" || (is_quadratics && dataset == "file");
-  REQUIRE(is_quadratics == has_functions, "--model {} and --dataset {} do not fit: quadratics are both", options.text("model"),
+  REQUIRE(is_quadratics == has_functions, "--model {} does not match --dataset {}: quadratics must be both or neither",
+          options.text("model"), options.text("dataset"));
+  REQUIRE(is_pca == (dataset == "pca"), "--model {} does not match --dataset {}: pca must be both or neither", options.text("model"),
           options.text("dataset"));
-  REQUIRE(is_pca == (dataset == "pca"), "--model {} and --dataset {} do not fit: pca is both", options.text("model"),
-          options.text("dataset"));
-  // What does not exist for quadratics, or is the default by another name, has one spelling: one case has one string.
+  // Normalise synonyms and options without effect, so that each case has exactly one string.
   const bool on_device = options.text("device") == "cuda";
   if (on_device && options.text("kernels") == "hand") options.set("kernels", "auto");
   if (options.text("norm") == "group:2") options.set("norm", "group");
   if (options.text("norm") == standard.text("norm") && (!has_images || !has_norms(options.text("model")))) options.set("norm", "none");
 
-  REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder: an option names it as file:PATH", data);
+  REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
   std::map<std::string, std::string> located;
   for (const char* name : {"dataset", "topology", "skew"}) {
     partitions::NamedValue value = partitions::name_by_content(options.text(name), data, is_only_named);
@@ -163,7 +162,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   one_of(options, "optimizer", {"sgd", "adam"});
   one_of(options, "momentum-kind", {"nesterov", "heavy_ball"});
   REQUIRE(options.text("optimizer") == "sgd" || options.text("momentum-kind") == standard.text("momentum-kind"),
-          "--momentum-kind {} is one of --optimizer sgd; adam has its own", options.text("momentum-kind"));
+          "--momentum-kind {} requires --optimizer sgd", options.text("momentum-kind"));
   if (options.number("momentum") == 0) options.set("momentum-kind", standard.text("momentum-kind"));
 
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
@@ -171,8 +170,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   const codec::Choice codec(options.text("codec"));
   options.set("codec", codec.spelling());
   const std::string objection = check_codec_of(algorithm.entry, codec);
-  REQUIRE(objection.empty() || options.flag("as-published"), "{}. --as-published runs it all the same", objection);
-  if (objection.empty()) options.set("as-published", "false");  // it changes nothing
+  REQUIRE(objection.empty() || options.flag("as-published"), "{}. Pass --as-published to run it anyway", objection);
+  if (objection.empty()) options.set("as-published", "false");  // it has no effect
   const int workers = static_cast<int>(positive(options, "workers", topology::kMostWorkers));
   Settings settings{.options = options,
                     .case_string = to_case_string(options),
@@ -192,8 +191,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   }
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   REQUIRE(options.text("weights") == standard.text("weights") || !algorithm.entry.has_own_weights,
-          "--weights {}: {} does not average by mixing weights of a topology, as d_psgd does", options.text("weights"),
-          algorithm.entry.name);
+          "--weights {}: {} does not use the topology's mixing weights", options.text("weights"), algorithm.entry.name);
   settings.norm = parse_norm_option(options.text("norm"), settings.groups);
   check_named("dataset", options.text("dataset"), list_all_datasets());
   partitions::check_partition_spec(options.text("skew"));
@@ -213,8 +211,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(has_images || !algorithm.entry.sends_samples, "{} works on images; {} has none", algorithm.entry.name, options.text("model"));
   REQUIRE(has_images || !settings.augmentation.any(), "--augment {} changes images; {} has none", options.text("augment"),
           options.text("model"));
-  REQUIRE(has_images || options.text("skew") == "iid", "--skew {} divides images; {} has none", options.text("skew"),
-          options.text("model"));
+  REQUIRE(has_images || options.text("skew") == "iid", "--skew {} splits images; {} has none", options.text("skew"), options.text("model"));
 
   settings.hyper.lr = options.number("lr");
   settings.hyper.momentum = options.number("momentum");
@@ -241,7 +238,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.drop = options.number("drop");
   REQUIRE(settings.drop >= 0 && settings.drop < 1, "--drop must be in [0, 1), not {}", options.text("drop"));
   REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
-          "--drop {}: {} and its source have no rule for lost messages; {} have one", options.text("drop"), algorithm.entry.name,
+          "--drop {}: {} has no rule for lost messages; these algorithms have one: {}", options.text("drop"), algorithm.entry.name,
           algorithms_with(&AlgorithmEntry::tolerates_message_loss));
   const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
     return SpreadValues(std::string("--") + name, options.text(name), limits, workers, settings.hyper.seed, purpose);

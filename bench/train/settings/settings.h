@@ -1,4 +1,4 @@
-// The options as a run needs them: parsed and checked. Of the files that they name only an edge list is understood here.
+// The parsed and validated options of a run. check_options() is where most invalid runs are rejected.
 #pragma once
 
 #include <map>
@@ -14,11 +14,11 @@
 namespace skewbench::train {
 
 struct Settings {
-  Options options;  ///< files by their content
+  Options options;  ///< with files identified by their content
   std::string case_string;
   std::string data;                            ///< the folder of --data, or empty
-  std::string variant{};                       ///< what tells this run from others of its case, "ranks=4,mpi=tcp", or empty
-  std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, files by their place
+  std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
+  std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, with file paths
   bool is_quadratics = false, has_images = true;
   Norm norm = Norm::group;
   int64_t groups = 2;
@@ -27,7 +27,7 @@ struct Settings {
   LearningRate learning_rate;
   Hyperparameters hyper;
   bool on_device = false;
-  device::Choice kernels{};  ///< on a device
+  device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
   std::optional<double> stop_at{};  ///< suboptimality at which the run ends early
   std::string evaluated = "x";      ///< name of the vectors in the state that are evaluated
@@ -36,19 +36,18 @@ struct Settings {
   int eval_workers = 64;
   int64_t holdout = 0;                   ///< training samples that are evaluated instead of the test set
   double drop = 0;                       ///< probability that a message is lost
-  exchange::Speeds speeds{};             ///< of the virtual clock
-  std::optional<SpreadValues> stream{};  ///< training samples a second of that clock, by worker; none: all are there
+  exchange::Speeds speeds{};             ///< for the virtual clock
+  std::optional<SpreadValues> stream{};  ///< samples per virtual second and worker; unset without --stream
   partitions::Augmentation augmentation;
   bool trajectory = false;
-  bool preflight = false;  ///< no part of the case
-  int threads = 1;         ///< on which each rank computes, on the host; no part of the case
-  std::string warning{};   ///< why the result is that of no sound method; empty if it is
+  bool preflight = false;  ///< not part of the case
+  int threads = 1;         ///< compute threads per rank on the host; not part of the case
+  std::string warning{};   ///< why the method is unsound; usually empty
 };
 
-/// Refuses what cannot be run, in one sentence: unknown names, impossible combinations, zero or negative sizes. What
-/// only the data can tell (a batch larger than a share) is refused when they are loaded. Reads each file that an option
-/// names, for its content's name: `data` is where they are looked for. With `is_only_named` a file of which the content is
-/// named already need not be there; settings with such a file say what the case is, and cannot be run.
+/// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it is loaded. Files in
+/// options are looked up in the folder `data` and hashed; only an edge list is also parsed. With `is_only_named`, a file whose hash is
+/// already given may be missing. Such settings identify a case but cannot be run.
 Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
 
 }  // namespace skewbench::train

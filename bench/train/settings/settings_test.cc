@@ -1,8 +1,9 @@
-// Case strings and options: every option survives the round trip in one spelling; what is malformed is refused. Learning rates by hand.
+// Tests case strings (round trip, normalisation, malformed input), the command line and learning rate schedules.
 #include "bench/train/settings/case_string.h"
 
 #include <gtest/gtest.h>
 
+#include "bench/train/settings/command_line.h"
 #include "bench/train/settings/learning_rate.h"
 #include "kernels/base/error.h"
 #include "kernels/testing/test_arrays.h"
@@ -20,31 +21,31 @@ Options with(const std::map<std::string, std::string>& changes) {
 }
 
 using test_arrays::refusal;
+const Options kDefaults;
 
 TEST(CaseString, HoldsDefaultsAsSegmentsOnly) {
   EXPECT_EQ(to_case_string(Options()), kStandard);
   EXPECT_EQ(from_case_string(kStandard), Options());
 }
 
-/// The number of workers and the seed stand behind a letter; only digits can follow it.
+/// The worker count and the seed follow a prefix, so they must be digits.
 bool is_digits_only(const std::string& option) { return option == "workers" || option == "seed"; }
 
-TEST(CaseString, EveryOptionSurvivesAlone) {
-  for (const Option& option : option_table())
+TEST(CaseString, EachOptionRoundTrips) {
+  for (const auto& [name, default_value] : kDefaults.all())
     for (const std::string value : {"7", "0", "7:0.5,a+b"}) {
       const bool is_number = value.find(':') == std::string::npos;
-      if (!is_number && is_digits_only(option.name)) continue;
-      const Options options = with({{option.name, value}});
+      if (!is_number && is_digits_only(name)) continue;
+      const Options options = with({{name, value}});
       const std::string text = to_case_string(options);
       EXPECT_EQ(from_case_string(text), options) << text;
-      EXPECT_EQ(text == kStandard, value == option.standard) << "--" << option.name << " in " << text;
+      EXPECT_EQ(text == kStandard, value == default_value) << "--" << name << " in " << text;
     }
 }
 
 TEST(CaseString, AllOptionsTogetherSortedByKey) {
   Options options;
-  for (const Option& option : option_table())
-    options.set(option.name, is_digits_only(option.name) ? "12" : std::string("not-") + option.name);
+  for (const auto& [name, default_value] : kDefaults.all()) options.set(name, is_digits_only(name) ? "12" : std::string("not-") + name);
   const std::string text = to_case_string(options);
   EXPECT_EQ(from_case_string(text), options);
   const std::string segments = "train:not-dataset/not-model/not-norm/not-topology/n12/not-skew/not-algorithm/seed12/";
@@ -56,10 +57,10 @@ TEST(CaseString, AllOptionsTogetherSortedByKey) {
     EXPECT_LT(last, key);
     last = key;
   }
-  EXPECT_EQ(keys, option_table().size() - 8);
+  EXPECT_EQ(keys, kDefaults.all().size() - 8);
 }
 
-TEST(CaseString, ValuesMayHoldColonsAndWhatLooksLikeSegments) {
+TEST(CaseString, ValuesMayContainColonsAndResembleSegments) {
   for (const auto& changes : std::vector<std::map<std::string, std::string>>{
            {{"topology", "file:n16@00000007"}, {"dataset", "file:seed1 lr=0.1@1a2b3c4d"}},
            {{"dataset", "synthetic:8x8x1,4,64,16"}, {"skew", "dirichlet:0.1"}, {"norm", "group:8"}},
@@ -120,7 +121,7 @@ TEST(CaseString, OptionsMayComeInAnyOrderWithTheirDefaults) {
   EXPECT_EQ(from_case_string(start + "lr=0.1/batch=8/epochs=9"), with({{"lr", "0.1"}, {"batch", "8"}, {"epochs", "9"}}));
 }
 
-TEST(CaseString, RefusesWhatIsMalformed) {
+TEST(CaseString, RejectsMalformedInput) {
   const std::string standard = kStandard;
   for (const auto& [text, part] : std::vector<std::pair<std::string, std::string>>{
            {"", "starts with 'train:'"},
@@ -146,7 +147,7 @@ TEST(CaseString, RefusesWhatIsMalformed) {
            {standard + "/workers=2", "'workers=2'"},
            {standard + "/out=x.h5", "unknown option 'out'"},
            {standard + "/lr=0.1/lr=0.2", "has lr= twice"},
-           {standard + "/data=/a/b", "--data beside --case"},
+           {standard + "/data=/a/b", "--data alongside --case"},
        }) {
     const std::string sentence = refusal([&, &wrong = text] { from_case_string(wrong); });
     EXPECT_NE(sentence.find(part), std::string::npos) << "'" << text << "': " << sentence;
@@ -154,7 +155,7 @@ TEST(CaseString, RefusesWhatIsMalformed) {
   }
 }
 
-TEST(Options, RefuseAnUnknownNameWithTheNearest) {
+TEST(Options, SuggestTheNearestName) {
   Options options;
   EXPECT_NE(refusal([&] { options.set("wrkers", "4"); }).find("'wrkers'; did you mean 'workers'"), std::string::npos);
   EXPECT_EQ(options, Options());
@@ -169,15 +170,20 @@ TEST(Options, ParseWholeValuesAndNameTheOption) {
   EXPECT_FALSE(Options().flag("trajectory"));
   EXPECT_NE(refusal([&] { options.number("momentum"); }).find("--momentum must be a number, not '0.9x'"), std::string::npos);
   EXPECT_NE(refusal([&] { options.integer("batch"); }).find("--batch must be an integer, not '1.5'"), std::string::npos);
-  EXPECT_NE(refusal([&] { options.flag("init"); }).find("--init is true or false, not 'yes'"), std::string::npos);
+  EXPECT_NE(refusal([&] { options.flag("init"); }).find("--init must be true or false, not 'yes'"), std::string::npos);
 }
 
-TEST(Options, TheTableHasASentenceForEachOptionAndNoNameTwice) {
-  std::map<std::string, int> names;
-  for (const Option& option : option_table()) {
-    EXPECT_NE(std::string(option.sentence), "") << option.name;
-    EXPECT_EQ(++names[option.name], 1) << option.name;
-    EXPECT_EQ(Options().text(option.name), partitions::one_spelling(option.standard));
+TEST(CommandLine, HelpFitsAScreenAndHelpAllHasEveryOptionOnce) {
+  const auto help = [](const char* flag) { return split_at('\n', answer_queries(parse_command_line({flag}))); };
+  EXPECT_LE(help("-h").size(), 26u);
+  std::map<std::string, int> first_words;
+  for (const std::string& line : help("--help-all")) {
+    EXPECT_LE(line.size(), 80u) << line;
+    ++first_words[line.substr(0, line.find(' ', 2))];
+  }
+  for (const auto& [name, value] : kDefaults.all()) {
+    EXPECT_EQ(first_words["  --" + name], 1) << name;
+    EXPECT_EQ(value, partitions::one_spelling(value));
   }
 }
 
@@ -212,12 +218,12 @@ TEST(LearningRate, WarmUpAndDecayTogether) {
   EXPECT_EQ(rate.at(4), 0.5);
 }
 
-TEST(LearningRate, FallsAsOneByTheStep) {
+TEST(LearningRate, InverseFallsAsOneOverTheStep) {
   const LearningRate rate(6, "inverse:0.25");  // four steps an epoch
   for (int k = 1; k < 9; ++k) EXPECT_EQ(rate.at((k - 1) / 4.0), 6.0 / k);
 }
 
-TEST(LearningRate, RefusesWhatIsMalformed) {
+TEST(LearningRate, RejectsMalformedSchedules) {
   for (const char* schedule : {"",
                                ",",
                                "warmup",
@@ -247,14 +253,8 @@ TEST(LearningRate, RefusesWhatIsMalformed) {
                                "inverse:0",
                                "Constant",
                                "warmup: 1"}) {
-    std::string sentence;
-    try {
-      const LearningRate rate(0.05, schedule);
-    } catch (const Error& error) {
-      sentence = error.what();
-    }
-    EXPECT_NE(sentence, "") << "accepted: '" << schedule << "'";
-    EXPECT_TRUE(sentence.find("--lr-schedule") != std::string::npos || sentence.find('\'') != std::string::npos) << sentence;
+    const std::string sentence = refusal([&] { LearningRate(0.05, schedule); });
+    EXPECT_TRUE(sentence.find("--lr-schedule") != std::string::npos || sentence.find('\'') != std::string::npos) << schedule;
   }
   for (const double base : {0.0, -0.1}) EXPECT_THROW(LearningRate(base, "constant"), Error);
 }

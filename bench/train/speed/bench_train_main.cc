@@ -1,16 +1,10 @@
-// build/bin/bench_train: what training costs in time and memory. `make bench-train` starts it in all its modes.
+// build/bin/bench_train measures the time and memory of training. `make bench-train` runs all its modes.
 //
 //   bench_train                                 the networks alone on one core, or on --threads T
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
 //
-// Shares are of the core's FMA peak, measured in the same run by independent chains of fused multiply-adds in registers.
-// FLOPs are 2 x multiply-adds of convolutions and linear layers only, three times forward less the first layer's input
-// gradient; so norms, pooling and the update count as time without work. Taps on the padding count as work, as
-// everywhere, but a kernel may skip them: a third of them on a 7x7 image under a 5x5 filter. So a network of small
-// images can come out above 100 %. What does so without these taps, too, says that the peak is wrong.
-//
-// Numbers are printed for what is right only: gradients equal those of plain loops, losses are finite, shares are possible.
+// measurements.md explains the output and how FLOPs are counted.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <omp.h>
@@ -22,11 +16,11 @@
 #include <string>
 
 #include "bench/harness/environment.h"
+#include "bench/train/case_runner.h"
 #include "bench/train/models/models.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/train_case.h"
 #include "kernels/base/version.h"
 #include "kernels/products/dnnl_version.h"
 
@@ -34,37 +28,35 @@ namespace skewbench::train {
 namespace {
 
 struct CommandLine {
-  NetworkSpeedOptions networks;
-  TrainingSpeedOptions training;
+  SpeedOptions speed;
   bool is_training = false;
   int memory_workers = 0;
   double memory_limit = 4;
-  Options options;  // of the memory case
+  Options options;  // for --memory
   std::string data;
 };
 
 void describe(CLI::App& app, CommandLine& line) {
   std::vector<std::string> models;
   for (const Named& model : list_models()) models.push_back(model.name);
-  app.add_flag("--list")->description("print the networks");
-  app.add_option("--batch", line.networks.batch, "samples per worker and step")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_option("--repetitions", line.networks.repetitions, "medians are of so many")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_option("--micro-batch", line.networks.micro_batch, "networks alone: samples at a time; 0: each model's own")
+  app.add_flag("--list")->description("List the networks");
+  app.add_option("--batch", line.speed.batch, "Samples per worker and step")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--repetitions", line.speed.repetitions, "Repetitions per median")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--micro-batch", line.speed.micro_batch, "Networks: micro-batch size; 0: the model's default")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
-  app.add_flag("--layers", line.networks.layers, "networks alone: also where the time goes, layer by layer");
-  app.add_flag("--training", line.is_training, "whole training steps on all ranks");
-  app.add_option("--model", line.networks.model, "networks and training: this one only")->check(CLI::IsMember(models));
-  app.add_option("--threads", line.networks.threads, "networks alone: on so many")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_flag("--turns", line.networks.takes_turns, "networks alone: steps whenever a line says how many, for jobs/bench_pytorch.py")
-      ->needs("--model");
-  app.add_option("--memory", line.memory_workers, "peak memory of so many workers of LeNet on all ranks")->check(CLI::PositiveNumber);
-  app.add_option("--limit", line.memory_limit, "memory: the GB that are allowed")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_flag("--layers", line.speed.layers, "Networks: also print the time per layer");
+  app.add_flag("--training", line.is_training, "Time whole training steps on all ranks");
+  app.add_option("--model", line.speed.model, "Time only this network")->check(CLI::IsMember(models).description(""));
+  app.add_option("--threads", line.speed.threads, "Networks: compute threads")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for bench_pytorch.py)")->needs("--model");
+  app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")->check(CLI::PositiveNumber);
+  app.add_option("--limit", line.memory_limit, "Memory: limit in GB")->check(CLI::PositiveNumber)->capture_default_str();
   for (const std::string name : {"algorithm", "topology", "dataset"}) {
     const auto set = [&line, name](const std::string& value) { line.options.set(name, value); };
-    app.add_option_function<std::string>("--" + name, set, "memory: as the driver's")->default_str(line.options.text(name));
+    app.add_option_function<std::string>("--" + name, set, "Memory: as for train")->default_str(line.options.text(name));
   }
-  app.add_option("--data", line.data, "memory: as the driver's");
+  app.add_option("--data", line.data, "Memory: as for train");
 }
 
 void print_header(const exchange::Communicator& communicator, int threads, bool& is_oversubscribed) {
@@ -78,48 +70,33 @@ void print_header(const exchange::Communicator& communicator, int threads, bool&
              cores.is_oversubscribed ? "" : "not ");
 }
 
-struct MemoryCase {
-  Settings settings;
-  CaseData data;
-};
-
-/// What can be refused is refused here, before anybody measures. A case where memory is asked for.
-std::optional<MemoryCase> prepare(CommandLine& line, const exchange::Communicator& communicator) {
+/// Validates the options before any measurement starts. Returns the settings for --memory, and loads its data.
+std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator& communicator, CaseData& data) {
   const int ranks = communicator.size();
-  if (line.memory_workers > 0) {
-    line.options.set("workers", std::to_string(line.memory_workers));
-    line.options.set("batch", std::to_string(line.networks.batch));
-    line.options.set("lr", "0.001");
-    MemoryCase memory{check_options(line.options, line.data), {}};
-    REQUIRE(memory.settings.has_images, "--dataset quadratics or pca: memory is measured with the images of a network");
-    exchange::Placement(memory.settings.workers, ranks, communicator.rank());
-    memory.data = load_case(memory.settings);
-    return memory;
+  if (line.memory_workers == 0) {
+    REQUIRE(!line.is_training || ranks >= 2, "--training needs at least 2 ranks, not {}", ranks);
+    REQUIRE(line.is_training || ranks == 1, "networks are timed on 1 rank, not {}; use --training for more", ranks);
+    return std::nullopt;
   }
-  if (line.is_training) {
-    REQUIRE(ranks >= 2, "whole training steps are measured on 2 ranks or more, not on {}", ranks);
-  } else {
-    REQUIRE(ranks == 1, "the networks alone are measured on 1 rank, not on {}; --training uses all", ranks);
-  }
-  return std::nullopt;
+  line.options.set("workers", std::to_string(line.memory_workers));
+  line.options.set("batch", std::to_string(line.speed.batch));
+  line.options.set("lr", "0.001");
+  const Settings settings = check_options(line.options, line.data);
+  REQUIRE(settings.has_images, "--memory needs an image dataset, not quadratics or pca");
+  exchange::Placement(settings.workers, ranks, communicator.rank());
+  data = load_case(settings);
+  return settings;
 }
 
 bool measure(CommandLine& line, const exchange::Communicator& communicator) {
-  std::optional<MemoryCase> memory;
-  try {
-    exchange::agree(communicator, [&] { memory = prepare(line, communicator); });
-  } catch (const Error& error) {
-    throw AgreedError(error.what());
-  }
-  if (memory) return measure_memory(memory->settings, memory->data, line.memory_limit, communicator);
-  print_header(communicator, line.networks.threads, line.training.is_oversubscribed);
-  line.training.batch = line.networks.batch;
-  line.training.model = line.networks.model;
-  line.training.repetitions = line.networks.repetitions;
-  MPI_CALL(MPI_Barrier(communicator.handle()));  // all cores at once: together they may have a lower clock
+  std::optional<Settings> memory;
+  CaseData data;
+  agreed([&] { exchange::agree(communicator, [&] { memory = prepare(line, communicator, data); }); });
+  if (memory) return measure_memory(*memory, data, line.memory_limit, communicator);
+  print_header(communicator, line.speed.threads, line.speed.is_oversubscribed);
+  MPI_CALL(MPI_Barrier(communicator.handle()));  // load all cores at once, which may lower their clock
   const double peak = fma_peak();
-  if (line.networks.takes_turns) return measure_turns(line.networks, peak);
-  return line.is_training ? measure_training(line.training, peak, communicator) : measure_networks(line.networks, peak);
+  return line.is_training ? measure_training(line.speed, peak, communicator) : measure_networks(line.speed, peak);
 }
 
 }  // namespace
@@ -129,7 +106,7 @@ int main(int argc, char** argv) {
   using namespace skewbench;
   omp_set_num_threads(1);
   train::CommandLine line;
-  CLI::App app("What training costs in time and memory, as shares of what a core can do", "bench_train");
+  CLI::App app("Measures the time and memory of training, relative to the core's peak.", "bench_train");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   train::describe(app, line);
   if (std::find(argv, argv + argc, std::string("--list")) != argv + argc) {  // needs no MPI

@@ -1,4 +1,4 @@
-// Seconds of a steady clock, the median of what was measured with it, whether the core was ours meanwhile, and what it can do.
+// Timing utilities: a steady clock, medians, CPU utilisation and the core's peak FLOP/s.
 #pragma once
 
 #include <algorithm>
@@ -10,15 +10,14 @@ namespace skewbench::train {
 
 inline double now() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
 
-/// Of at least one value; the upper one of an even number.
+/// Requires at least one value. Returns the upper median for an even count.
 inline double median(std::vector<double> values) {
   const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
   std::nth_element(values.begin(), middle, values.end());
   return *middle;
 }
 
-/// How much of the time this process has had a core since the object was made. A rank that waits for messages spins, so
-/// on a quiet machine it is all of the time.
+/// Measures CPU time divided by wall time since construction. Waiting ranks spin, so it is 1 on an idle machine.
 class CoreShare {
  public:
   double value() const { return (processor_seconds() - processor_start_) / (now() - start_); }
@@ -28,10 +27,10 @@ class CoreShare {
   double start_ = now(), processor_start_ = processor_seconds();
 };
 
-/// FLOP/s of the calling thread's core in its widest registers: the best of bursts of half a millisecond over a quarter of a second.
-/// Over less, somebody else's work on the same core can slow all of them.
+/// Returns the core's FLOP/s with its widest registers: the best 0.5 ms burst within 0.25 s. In a shorter window, other work on the core
+/// could slow every burst.
 double fma_peak();
 
-inline constexpr double kQuietShare = 0.98;  ///< below it somebody else was computing, and times are no timings
+inline constexpr double kQuietShare = 0.98;  ///< a lower CPU share makes timings unreliable
 
 }  // namespace skewbench::train

@@ -1,5 +1,5 @@
-// Loops in assembly, for the widest registers that the core has. A compiler that prefers narrower ones would halve the peak, as GCC
-// does on Intel's cores with AVX-512; so would a build for an older instruction set, while oneDNN uses what it finds.
+// Measures the FMA peak in assembly, with the core's widest registers. Compiled loops could report half of it: GCC prefers narrower
+// registers on Intel cores with AVX-512, and a build may target an older instruction set than oneDNN uses at run time.
 #include "bench/train/speed/clock.h"
 
 #ifdef __aarch64__
@@ -12,21 +12,21 @@
 namespace skewbench::train {
 namespace {
 
-/// Each round adds a product to every one of `chains` registers: more of them than an instruction's latency times a core's units.
+/// Each round does one FMA on each of `chains` registers. `chains` exceeds the FMA latency times the number of units.
 struct Loop {
   int64_t lanes, chains;
-  void (*run)(int64_t rounds);  ///< at least one
+  void (*run)(int64_t rounds);  ///< rounds >= 1
 };
 
-/// Two instructions for what is one elsewhere: for cores without fused multiply-adds, and those that nobody has written a loop for.
+/// A fallback with separate multiply and add, for cores without FMA or without an assembly loop.
 [[maybe_unused]] void run_plain(int64_t rounds) {
   typedef float Lanes __attribute__((vector_size(16)));
   Lanes sums[12];
-  for (int i = 0; i < 12; ++i) sums[i] = Lanes{} + static_cast<float>(i);  // else equal sums become one
+  for (int i = 0; i < 12; ++i) sums[i] = Lanes{} + static_cast<float>(i);  // distinct, or the compiler merges them
   for (; rounds > 0; --rounds)
 #pragma GCC unroll 12
     for (Lanes& sum : sums) sum = sum * 0.999f + 0.001f;
-  asm volatile("" : : "m"(sums));  // they are wanted
+  asm volatile("" : : "m"(sums));  // keeps the sums alive
 }
 
 #if defined(__x86_64__)

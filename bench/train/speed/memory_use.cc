@@ -15,14 +15,13 @@ namespace skewbench::train {
 namespace {
 
 constexpr int kSteps = 2;
-constexpr int64_t kCheckedSamples = 9;  // one more than LeNet takes at a time
 
 /// Peak resident set of this process in bytes, pages that it shares with other ranks included.
 double peak_resident_bytes() {
   std::ifstream file("/proc/self/status");
   for (std::string line; std::getline(file, line);)
     if (line.starts_with("VmHWM:")) return 1024 * std::stod(line.substr(6));
-  fail("/proc/self/status does not tell this process's peak resident set (VmHWM)");
+  fail("/proc/self/status does not report the peak resident set (VmHWM)");
 }
 
 }  // namespace
@@ -40,11 +39,7 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
   sums[kState] = static_cast<double>(ctx.state().bytes());
   sums[kBuffers] = static_cast<double>(ctx.exchange().buffer_bytes());
   sums[kSamples] = static_cast<double>(data.dataset.train.bytes().size() + data.dataset.test.bytes().size());
-  Settings plain = settings;
-  plain.hyper.plain_loops = true;  // after the peak was read: its network is not the run's
-  const auto reference = make_task<float>(plain, data.dataset);
-  const Verdict checked =
-      check_gradient(ctx.task(), *reference, ctx.x(ctx.first()), [&] { return ctx.draw(ctx.first(), kCheckedSamples); });
+  const Verdict checked = check_gradient(ctx, settings);  // allocates a second network, so it comes after reading the peak
   sums[kFaults] = checked == Verdict::passed && is_finite(ctx) && std::isfinite(numbers.loss_of_average) ? 0 : 1;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sums.data(), kCount, MPI_DOUBLE, MPI_SUM, communicator.handle()));
 
@@ -53,7 +48,7 @@ bool measure_memory(const Settings& settings, const CaseData& data, double requi
     const double gigabytes = 1e-9 * sums[kPeak];
     const std::string name = fmt::format("{} {}", settings.options.text("algorithm"), settings.topology.name);
     if (!is_right)
-      fmt::print("INCORRECT {} workers, {}: a gradient is not that of plain loops, or a loss not finite\n", settings.workers, name);
+      fmt::print("INCORRECT {} workers, {}: a gradient differs from the reference, or a loss is not finite\n", settings.workers, name);
     else
       fmt::print("{:<8}{:>5} {:<24}{:>6.2f}{:>7.2f}{:>8.3f}{:>7.2f}  {}\n", "PASSED", settings.workers, name, gigabytes,
                  1e-9 * sums[kState], 1e-9 * sums[kBuffers], 1e-9 * sums[kSamples],

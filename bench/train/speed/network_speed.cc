@@ -55,7 +55,7 @@ void print_as_json(const MeasuredNetwork& c, const Architecture& architecture, d
              '\n');
 }
 
-// Microseconds a sample.
+// Prints microseconds per sample.
 void print_layers(const Network& network, const std::vector<LayerSeconds>& before, double peak, double samples) {
   fmt::print("    {:<24}{:>12}{:>12}{:>12}\n", "layer", "forward us", "backward us", "% of peak");
   for (std::size_t i = 0; i < network.architecture().nodes().size(); ++i) {
@@ -74,7 +74,7 @@ struct Seconds {
   double step = 0, forward = 0, backward = 0, update = 0;
 };
 
-bool measure(const MeasuredNetwork& c, const NetworkSpeedOptions& options, double peak) {
+bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak) {
   Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = parse_norm(c.norm)});
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
@@ -92,7 +92,7 @@ bool measure(const MeasuredNetwork& c, const NetworkSpeedOptions& options, doubl
   AlignedVector<float> x(size), gradient(size), momentum(size);
   task.initial_parameters(1, x.data());
 
-  // Plain loops take seconds for a whole batch, and of a large network for more than a sample or two.
+  // The reference is slow, so check only a few samples, and only two for a large network.
   const auto affordable = std::clamp(static_cast<int64_t>(2e9 / architecture.flops_per_sample()), int64_t{2}, int64_t{9});
   const int64_t checked = std::min(options.batch, affordable);
   int64_t next = 0;
@@ -101,7 +101,7 @@ bool measure(const MeasuredNetwork& c, const NetworkSpeedOptions& options, doubl
     return Batch{checked, images.data() + first * c.input.size(), labels.data() + first, nullptr};
   });
   if (verdict != Verdict::passed) {
-    fmt::print("{} {}: its gradient is not that of plain loops\n", to_string(verdict), c.name());
+    fmt::print("{} {}: its gradient differs from the reference\n", to_string(verdict), c.name());
     return false;
   }
   const sgd::Options sgd_options{.lr = 1e-3, .momentum = 0.9, .weight_decay = 1e-4};
@@ -171,19 +171,15 @@ std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
   return found;
 }
 
-bool measure_turns(const NetworkSpeedOptions& options, double peak) {
-  return measure(measured_networks(options.model).front(), options, peak);
-}
-
-bool measure_networks(const NetworkSpeedOptions& options, double peak) {
+bool measure_networks(const SpeedOptions& options, double peak) {
+  if (options.takes_turns) return measure(measured_networks(options.model).front(), options, peak);
   fmt::print("# The network alone: forward, backward and update of one worker, batch {}\n", options.batch);
   fmt::print("# FMA peak of the core: {:.1f} GFLOP/s float32; medians of {}\n", 1e-9 * peak, options.repetitions);
   fmt::print("{:<33}{:>9}{:>8}{:>7}{:>8}{:>8}{:>7}\n", "# verdict network", "samples/s", "GFLOP/s", "% peak", "fwd ms", "bwd ms", "upd ms");
   const CoreShare core;
   bool is_right = true;
   for (const MeasuredNetwork& c : measured_networks(options.model)) is_right &= measure(c, options, peak);
-  fmt::print("{}# Nothing is required here: the requirements are those of whole training steps.\n",
-             quietness(core.value() / options.threads));
+  fmt::print("{}# Requirements apply only to whole training steps.\n", quietness(core.value() / options.threads));
   fmt::print("# Work counts filter taps on the padding, which kernels may skip: > 100 % is possible.\n");
   return is_right;
 }

@@ -1,4 +1,4 @@
-// What bench_train measures: a function for each of its modes.
+// The measurements of bench_train, one function per mode. A measurement that fails its check prints no speed and returns false.
 #pragma once
 
 #include <cstdint>
@@ -19,47 +19,29 @@ struct MeasuredNetwork {
   std::string name() const;  ///< lenet/group 28x28x1
 };
 
-/// The norms and images of a model, the usual ones first; of the empty name a selection of models. Refuses an unknown name.
+/// Returns a model's configurations, the usual one first, or a selection of models for "". Throws for an unknown name.
 std::vector<MeasuredNetwork> measured_networks(const std::string& model);
 
-// Forward, backward and update of one worker on one core: the networks alone, without exchange and data feed.
-
-struct NetworkSpeedOptions {
+struct SpeedOptions {
   int64_t batch = 32, repetitions = 25;
-  int64_t micro_batch = 0;  ///< samples at a time; 0: each model's own
-  bool layers = false;      ///< also print where the time goes, layer by layer
+  int64_t micro_batch = 0;  ///< 0: the model's default
+  bool layers = false;      ///< also print the time per layer
   int threads = 1;
-  bool takes_turns = false;  ///< with another program: measure_turns()
-  std::string model = {};    ///< only this one; empty: a selection
-};
-
-/// Prints one row per network, with shares of `peak`, the core's FLOP/s. Returns whether every gradient was right and every share
-/// possible; what is not prints no speed.
-bool measure_networks(const NetworkSpeedOptions& options, double peak);
-
-/// For jobs/bench_pytorch.py: prints the network and `peak` as a line of JSON. Then it answers every number that it reads with the mean
-/// seconds of so many steps. Returns whether the gradient was right; otherwise it prints why.
-bool measure_turns(const NetworkSpeedOptions& options, double peak);
-
-// Whole training steps of all workers on all ranks, with the exchange, and what several workers per rank cost.
-
-struct TrainingSpeedOptions {
-  int64_t batch = 32, repetitions = 25;
+  bool takes_turns = false;  ///< alternate with jobs/bench_pytorch.py
   int workers_per_rank = 8;  ///< compared with one worker per rank
   bool is_oversubscribed = false;
-  std::string model = {};  ///< only its steps; empty: all, and what each algorithm does besides
+  std::string model = {};  ///< empty: a selection
 };
 
-/// Collective, at least two ranks; rank 0 prints. Per network: d_psgd on a ring with one and with several workers per
-/// rank, interleaved, and shares of `peak`, the FLOP/s of this rank's core with all others at work. Then what each algorithm
-/// does besides. Returns whether all was right and
-/// every share possible; what is not prints no speed.
-bool measure_training(const TrainingSpeedOptions& options, double peak, const exchange::Communicator& communicator);
+/// Times forward, backward and update of one worker, without exchange or data feed. `peak` is the core's FLOP/s. With `takes_turns`,
+/// it prints the network and the peak as a line of JSON, then answers each step count on stdin with the mean seconds per step.
+bool measure_networks(const SpeedOptions& options, double peak);
 
-// What the workers of a run take in memory, summed over all ranks.
+/// Collective, on at least two ranks. Times d_psgd on a ring, alternating one and several workers per rank. Without a model, it also
+/// times each algorithm's overhead. `peak` is the FLOP/s of this rank's core while all cores are busy.
+bool measure_training(const SpeedOptions& options, double peak, const exchange::Communicator& communicator);
 
-/// Collective; rank 0 prints. Runs a few steps and an evaluation as the driver does and reads each rank's peak resident
-/// set. A process never forgets its peak, so a process measures one case. Returns whether what was computed is right.
+/// Collective. Runs a few steps and an evaluation, and sums the ranks' peak resident sets. Peaks persist, so call it once per process.
 bool measure_memory(const Settings& settings, const CaseData& data, double required_gigabytes, const exchange::Communicator& communicator);
 
 }  // namespace skewbench::train

@@ -1,4 +1,4 @@
-// With a peak that is far too low no row passes, and the program ends with an error on every rank.
+// Tests that an implausibly low peak fails every row, on every rank.
 // ranks: 2
 #include <gtest/gtest.h>
 
@@ -31,7 +31,7 @@ void expect_mistrusted(int rows, Measure measure, std::size_t others = 0) {
 }
 
 TEST(Speed, WholeStepsAboveThePeakAreMistrusted) {
-  const TrainingSpeedOptions options{.batch = 4, .repetitions = 1, .workers_per_rank = 2};
+  const SpeedOptions options{.batch = 4, .repetitions = 1, .workers_per_rank = 2};
   expect_mistrusted(4, [&] { return measure_training(options, kTooLow, *exchange::test_communicator()); }, algorithm_table().size());
 }
 

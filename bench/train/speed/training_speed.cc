@@ -17,18 +17,17 @@
 namespace skewbench::train {
 namespace {
 
-constexpr double kLongestRatio = 1.05;  // seconds a sample, several workers per rank over one
-constexpr double kMostOwnWork = 0.10;   // of a step
+constexpr double kLongestRatio = 1.05;  // time per sample with several workers per rank, relative to one
+constexpr double kMostOwnWork = 0.10;   // an algorithm's overhead, as a fraction of a step
 constexpr double kRepetitionSeconds = 0.2;
-constexpr int64_t kCheckedSamples = 9;  // plain loops take seconds for a whole batch; LeNet takes 8 at a time
 
-const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60}, {"lenet", 0.55}};  // of the peak; other models have none
+const std::map<std::string, double> kRequiredShares = {{"resnet20", 0.60}, {"lenet", 0.55}};  // minimum fractions of the peak
 
-// Where the time of a worker's step goes. `rest`: drawing and copying its samples, and what no phase claims.
+// The phases of a worker's step. kRest is the data feed and all unattributed time.
 enum Phase { kForward, kBackward, kUpdate, kExchange, kWait, kMix, kRest, kPhases };
 
 struct Measured {
-  double step = 0;  // seconds of a core for one worker's step
+  double step = 0;  // core-seconds per worker and step
   std::array<double, kPhases> phases{};
 };
 
@@ -59,14 +58,14 @@ Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch, const
   return check_options(options);
 }
 
-// The sums that the phases are differences of, in the order of Phase; `rest` is made of what is left.
+// Returns the cumulative timers in the order of Phase. kRest is computed later.
 std::array<double, kPhases> clocks(Trainer<float>& workers, const Network& network) {
   const exchange::PhaseSeconds& seconds = workers.context().meter().seconds;
   const double forward = network.forward_seconds(), backward = network.backward_seconds();
   return {forward, backward, seconds.compute - forward - backward, seconds.exchange, seconds.wait, seconds.mix, 0};
 }
 
-/// From a common start to the end of the last rank.
+/// Times from a barrier until the last rank finishes.
 Measured measure(Trainer<float>& workers, const Network& network, int64_t steps, const exchange::Communicator& communicator) {
   Measured measured;
   MPI_CALL(MPI_Barrier(communicator.handle()));
@@ -87,12 +86,13 @@ Measured measure(Trainer<float>& workers, const Network& network, int64_t steps,
   return measured;
 }
 
-class Row {
- public:
-  Row(const MeasuredNetwork& c, const TrainingSpeedOptions& options, const Architecture& architecture, double peak, double core_share)
-      : case_(c), options_(options), architecture_(architecture), peak_(peak), core_share_(core_share) {}
+struct Row {
+  const MeasuredNetwork& network;
+  const SpeedOptions& options;
+  const Architecture& architecture;
+  double peak, core_share;
 
-  /// Returns whether it can be true.
+  /// Returns whether the speed is plausible.
   bool print(int workers, const std::vector<Measured>& all) const {
     const auto milliseconds = [&](auto value_of) {
       std::vector<double> values;
@@ -100,15 +100,15 @@ class Row {
       return median(values);
     };
     const double step = milliseconds([](const Measured& measured) { return measured.step; });
-    const double samples = 1e3 * static_cast<double>(options_.batch) / step;  // a second
-    const double rate = samples * architecture_.flops_per_sample(), share = rate / peak_;
-    if (const std::string why = harness::why_mistrusted(share, samples * architecture_.least_flops_per_sample() / peak_); !why.empty()) {
-      fmt::print("MISTRUSTED {}, {} workers: {}\n", case_.name(), workers, why);
+    const double samples = 1e3 * static_cast<double>(options.batch) / step;  // per second
+    const double rate = samples * architecture.flops_per_sample(), share = rate / peak;
+    if (const std::string why = harness::why_mistrusted(share, samples * architecture.least_flops_per_sample() / peak); !why.empty()) {
+      fmt::print("MISTRUSTED {}, {} workers: {}\n", network.name(), workers, why);
       return false;
     }
-    const auto required = kRequiredShares.find(case_.model);
+    const auto required = kRequiredShares.find(network.model);
     fmt::print(
-        "{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", case_.name(), workers, samples, 1e-9 * rate, 100 * share,
+        "{:<7}{:<28}{:>3}{:>8.0f}{:>8.1f}{:>7.1f}  {}\n", "PASSED", network.name(), workers, samples, 1e-9 * rate, 100 * share,
         required == kRequiredShares.end() ? "" : judged(fmt::format(">= {:.0f} %", 100 * required->second), share >= required->second));
     fmt::print("{:<16}{:>8.2f}", "", step);
     for (std::size_t phase = 0; phase < kPhases; ++phase)
@@ -118,40 +118,29 @@ class Row {
   }
 
   void print_ratio(int few, int many, double ratio) const {
-    fmt::print("{:<10}{:<53}{}\n", "", fmt::format("seconds a sample with {} workers : with {} = {:.3f}", many, few, ratio),
+    fmt::print("{:<10}{:<53}{}\n", "", fmt::format("time per sample, {} workers / {} workers = {:.3f}", many, few, ratio),
                judged(fmt::format("<= {:.2f}", kLongestRatio), ratio <= kLongestRatio));
   }
 
- private:
   std::string judged(const std::string& what, bool is_reached) const {
-    if (options_.is_oversubscribed) return "OVERSUBSCRIBED";
-    return core_share_ < kQuietShare ? "DISTURBED" : requirement(what, is_reached);
+    if (options.is_oversubscribed) return "OVERSUBSCRIBED";
+    return core_share < kQuietShare ? "DISTURBED" : requirement(what, is_reached);
   }
-
-  const MeasuredNetwork& case_;
-  const TrainingSpeedOptions& options_;
-  const Architecture& architecture_;
-  double peak_, core_share_;
 };
 
-bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options, double peak, const exchange::Communicator& communicator) {
+bool measure_case(const MeasuredNetwork& c, const SpeedOptions& options, double peak, const exchange::Communicator& communicator) {
   const int few = communicator.size(), many = few * options.workers_per_rank;
   const Settings settings_few = settings_of(c, few, options.batch), settings_many = settings_of(c, many, options.batch);
   const CaseData data = load_case(settings_few);
   const partitions::Partition partition_many = partitions::make_partition(settings_many.options.text("skew"), data.dataset.train.labels,
                                                                           data.dataset.classes, many, settings_many.hyper.seed);
-  // One task for both: other buffers at other addresses would differ by more than what is looked for.
+  // Both runs share one task, because buffer addresses affect the time more than the effect being measured.
   const std::shared_ptr<Task<float>> task = make_task<float>(settings_few, data.dataset);
   const Network& network = dynamic_cast<const NetworkTask&>(*task).network();
   Trainer<float> workers_few(settings_few, data.dataset, data.partition, communicator, task);
   Trainer<float> workers_many(settings_many, data.dataset, partition_many, communicator, task);
 
-  Settings plain = settings_few;
-  plain.hyper.plain_loops = true;
-  Context<float>& ctx = workers_few.context();
-  const auto reference = make_task<float>(plain, data.dataset);
-  const Verdict checked = check_gradient(*task, *reference, ctx.initial(), [&] { return ctx.draw(ctx.first(), kCheckedSamples); });
-  bool is_right = on_all_ranks(communicator, checked == Verdict::passed);
+  const bool is_right = on_all_ranks(communicator, check_gradient(workers_few.context(), settings_few) == Verdict::passed);
   std::vector<Measured> of_few, of_many;
   std::vector<double> ratios;
   const CoreShare core;
@@ -161,7 +150,7 @@ bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options,
     const double warm = measure(workers_many, network, 1, communicator).step * options.workers_per_rank;
     const int64_t steps = 1 + static_cast<int64_t>(mean_over_ranks(communicator, kRepetitionSeconds / warm));
     for (int64_t repetition = 0; repetition < options.repetitions; ++repetition) {
-      // The same number of samples, and by turns first.
+      // Both runs process the same number of samples, and they alternate in going first.
       const auto measure_few = [&] { of_few.push_back(measure(workers_few, network, steps * options.workers_per_rank, communicator)); };
       if (repetition % 2 == 0) measure_few();
       of_many.push_back(measure(workers_many, network, steps, communicator));
@@ -173,8 +162,8 @@ bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options,
   const bool all_finite = on_all_ranks(communicator, is_finite(workers_few.context()) && is_finite(workers_many.context()));
   bool is_possible = true;
   if (communicator.rank() == 0) {
-    const Row row(c, options, network.architecture(), peak, core_share);
-    if (!is_right) fmt::print("INCORRECT {}: its gradient is not that of plain loops\n", c.name());
+    const Row row{c, options, network.architecture(), peak, core_share};
+    if (!is_right) fmt::print("INCORRECT {}: its gradient differs from the reference\n", c.name());
     else if (!all_finite) fmt::print("DIVERGED  {}: a loss or a parameter is not finite\n", c.name());
     else {
       is_possible = row.print(few, of_few);
@@ -187,10 +176,10 @@ bool measure_case(const MeasuredNetwork& c, const TrainingSpeedOptions& options,
   return on_all_ranks(communicator, is_right && all_finite && is_possible);
 }
 
-/// What each registered algorithm adds to a LeNet step beyond forward, backward and exchange, with its defaults.
-bool measure_algorithms(const TrainingSpeedOptions& options, const exchange::Communicator& communicator) {
+/// Times each algorithm's overhead in a LeNet step, beyond forward, backward and exchange, with default parameters.
+bool measure_algorithms(const SpeedOptions& options, const exchange::Communicator& communicator) {
   if (communicator.rank() == 0)
-    fmt::print("# An algorithm's own work in a step of lenet/group 28x28x1, {} workers a rank\n", options.workers_per_rank / 2);
+    fmt::print("# Algorithm overhead in a step of lenet/group 28x28x1, {} workers per rank\n", options.workers_per_rank / 2);
   bool all_right = true;
   for (const AlgorithmEntry& entry : algorithm_table()) {
     Settings settings = settings_of(measured_networks("lenet").front(), communicator.size() * options.workers_per_rank / 2, options.batch,
@@ -222,7 +211,7 @@ bool measure_algorithms(const TrainingSpeedOptions& options, const exchange::Com
 
 }  // namespace
 
-bool measure_training(const TrainingSpeedOptions& options, double peak, const exchange::Communicator& communicator) {
+bool measure_training(const SpeedOptions& options, double peak, const exchange::Communicator& communicator) {
   peak = mean_over_ranks(communicator, peak);
   if (communicator.rank() == 0) {
     fmt::print("# Whole training steps: d_psgd on a ring, batch {} per worker, {} ranks\n", options.batch, communicator.size());

@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "bench/train/speed/clock.h"
+#include "bench/train/tasks/make_task.h"
 #include "kernels/base/aligned.h"
 
 namespace skewbench::train {
@@ -20,7 +21,7 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
     error += std::pow(static_cast<double>(got[i]) - want[i], 2);
     length += std::pow(static_cast<double>(want[i]), 2);
   }
-  const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);  // infinity is within any share of itself
+  const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);  // infinity would pass any relative tolerance
   return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= 1e-4 * std::fabs(wanted_loss) &&
          std::sqrt(error) <= 1e-3 * std::sqrt(length);
 }
@@ -31,6 +32,13 @@ Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* p
   for (int batch = 0; batch < 3; ++batch)
     if (is_same(task, reference, parameters, draw())) return Verdict::passed;
   return Verdict::incorrect;
+}
+
+Verdict check_gradient(Context<float>& ctx, Settings settings) {
+  constexpr int64_t kSamples = 9;  // one more than LeNet's micro-batch; a whole batch would take the reference seconds
+  settings.hyper.plain_loops = true;
+  const auto reference = make_task<float>(settings, ctx.feed().dataset());
+  return check_gradient(ctx.task(), *reference, ctx.x(ctx.first()), [&] { return ctx.draw(ctx.first(), kSamples); });
 }
 
 bool is_finite(Context<float>& ctx) {
@@ -44,7 +52,7 @@ std::string requirement(const std::string& what, bool is_reached) { return fmt::
 
 std::string quietness(double core_share) {
   return fmt::format("# Each rank had its core for {:.1f} % of the time{}.\n", 100 * core_share,
-                     core_share >= kQuietShare ? "" : ": DISTURBED, these are no timings");
+                     core_share >= kQuietShare ? "" : ": DISTURBED, timings are unreliable");
 }
 
 }  // namespace skewbench::train

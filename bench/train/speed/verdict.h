@@ -1,18 +1,18 @@
-// A measurement counts only if what was measured is right: a gradient checked against plain loops, and finite losses.
+// Correctness checks for measurements: gradients must match the reference, and losses must be finite.
 #pragma once
 
 #include <functional>
 #include <string>
 
-#include "bench/train/context.h"
+#include "bench/train/settings/settings.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {
 
-/// PASSED if loss and gradient of `task` at `parameters` equal those of `reference` on a batch: the loss up to 1e-4 of it,
-/// the gradient up to 1e-3 of its length (as the networks' tests ask), both finite. Otherwise INCORRECT. It has three
-/// batches for that: on one, rounding may tip a ReLU or a maximum that is close to its kink; what is wrong is so on all.
+/// Passes if the loss (to a relative 1e-4) and the gradient (to 1e-3 of its norm) are finite and match the reference. It tries up to three
+/// batches, because rounding can flip a ReLU or a maximum on one batch, whereas a bug shows on all.
 Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw);
+Verdict check_gradient(Context<float>& ctx, Settings settings);  ///< the same for the rank's first worker
 
 /// Whether every loss so far and every parameter of this rank's workers is finite. On the host.
 bool is_finite(Context<float>& ctx);
@@ -20,7 +20,7 @@ bool is_finite(Context<float>& ctx);
 /// ">= 60 %" -> ">= 60 %: reached" or ">= 60 %: MISSED".
 std::string requirement(const std::string& what, bool is_reached);
 
-/// Whether the machine was quiet, from the share of the time in which a process had its core.
+/// Returns a line that reports the CPU share and flags a busy machine.
 std::string quietness(double core_share);
 
 }  // namespace skewbench::train

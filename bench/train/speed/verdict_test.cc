@@ -1,4 +1,4 @@
-// The check before a timing must fail for what is wrong.
+// Tests that the check before a timing detects wrong gradients and losses.
 #include "bench/train/speed/verdict.h"
 
 #include <gtest/gtest.h>
@@ -53,8 +53,8 @@ TEST(CheckGradient, FailsBeyondThem) {
   EXPECT_EQ(check(Parabola(1, 1.001)), Verdict::incorrect);
 }
 
-TEST(CheckGradient, HasThreeBatches) {
-  class Tipped : public Parabola {  // right on one batch: the one with this number
+TEST(CheckGradient, TriesThreeBatches) {
+  class Tipped : public Parabola {  // correct only on batch number `right`
    public:
     explicit Tipped(int right) : right_(right) {}
     double loss_and_gradient(const float* x, const Batch& batch, float* gradient) override {

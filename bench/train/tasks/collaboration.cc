@@ -13,8 +13,8 @@ namespace skewbench::train {
 namespace {
 
 constexpr int64_t kDimensions = 50, kAnchors = 500;
-constexpr int64_t kMostForMap = 200;  // images of a worker that its map is made of; the source's workers have 100
-constexpr int kIterations = 5;        // of subspaces: the last singular vectors need not be exact
+constexpr int64_t kMostForMap = 200;  // images used to fit a worker's projection; the source's workers have 100
+constexpr int kIterations = 5;        // subspace iterations; the last singular vectors need not be exact
 constexpr double kMiddle = 128, kDeviation = 40;
 
 struct Matrix {
@@ -39,7 +39,7 @@ Matrix transposed(const Matrix& a) {
   return t;
 }
 
-/// Columns of the same span, by Gram-Schmidt, twice for the sake of rounding.
+/// Orthonormalises the columns by Gram-Schmidt, applied twice for numerical stability.
 Matrix orthonormal(const Matrix& a) {
   Matrix t = transposed(a);
   const auto dot = [&](int64_t i, int64_t j) { return std::inner_product(t[i], t[i] + t.columns, t[j], 0.0); };
@@ -54,7 +54,7 @@ Matrix orthonormal(const Matrix& a) {
   return transposed(t);
 }
 
-/// The first d left singular vectors of all `parts` side by side, by iteration from random ones.
+/// Returns the first d left singular vectors of the concatenated `parts`, by subspace iteration from a random start.
 Matrix leading(const std::vector<Matrix>& parts, int64_t d, Random random) {
   Matrix z{parts[0].rows, d};
   for (double& value : z.values) value = random.normal();
@@ -86,8 +86,8 @@ Matrix least_squares(const Matrix& a, const Matrix& z) {
 
 void collaborate(partitions::Dataset& dataset, const partitions::Partition& partition, uint64_t seed) {
   const partitions::SampleShape shape = dataset.shape;
-  REQUIRE(shape.type == partitions::SampleType::u8, "collaboration wants images of bytes, and {} has none", dataset.name);
-  REQUIRE(dataset.larger.empty(), "collaboration wants training and test images of one size, and those of {} differ", dataset.name);
+  REQUIRE(shape.type == partitions::SampleType::u8, "collaboration needs 8-bit images, but {} has none", dataset.name);
+  REQUIRE(dataset.larger.empty(), "collaboration needs training and test images of one size, but those of {} differ", dataset.name);
   const int64_t size = shape.elements(), workers = std::ssize(partition);
   int64_t d = std::min(kDimensions, size);
   for (const auto& share : partition) d = std::min(d, std::ssize(share));
@@ -113,7 +113,7 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
   }
   const Matrix z = leading(seen_anchors, d, random(0, 2));
 
-  // Worker 0 knows all aligned representations, and so what makes bytes of them: it goes into the maps that come down.
+  // Worker 0 has all aligned representations, so it computes their scaling to bytes and folds it into its replies.
   std::vector<Matrix> alignments;
   Matrix moments{2, d};
   for (std::size_t i = 0; i < partition.size(); ++i) {
@@ -148,15 +148,15 @@ void collaborate(partitions::Dataset& dataset, const partitions::Partition& part
     replace(dataset.train, train, partition[i], seen[i] * alignments[i]);
     replace(dataset.test, test, own, images(dataset.test, own) * (maps[i] * alignments[i]));
 
-    std::vector<float>& told = dataset.setup_requests.emplace_back(seen[i].values.begin(), seen[i].values.end());
-    told.insert(told.end(), seen_anchors[i].values.begin(), seen_anchors[i].values.end());
-    for (const int64_t s : partition[i]) told.push_back(static_cast<float>(dataset.train.labels[static_cast<std::size_t>(s)]));
-    std::vector<float>& answer = dataset.setup_replies.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
-    answer.insert(answer.end(), shift.values.begin(), shift.values.end());
+    std::vector<float>& request = dataset.setup_requests.emplace_back(seen[i].values.begin(), seen[i].values.end());
+    request.insert(request.end(), seen_anchors[i].values.begin(), seen_anchors[i].values.end());
+    for (const int64_t s : partition[i]) request.push_back(static_cast<float>(dataset.train.labels[static_cast<std::size_t>(s)]));
+    std::vector<float>& reply = dataset.setup_replies.emplace_back(alignments[i].values.begin(), alignments[i].values.end());
+    reply.insert(reply.end(), shift.values.begin(), shift.values.end());
   }
   dataset.train.samples = std::move(train);
   dataset.test.samples = std::move(test);
-  dataset.test.workers.clear();  // of the split
+  dataset.test.workers.clear();  // overrides the partition's assignment
   for (int64_t t = 0; t < dataset.test.count; ++t) dataset.test.workers.push_back(static_cast<int32_t>(t % workers));
 }
 

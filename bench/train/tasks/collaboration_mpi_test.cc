@@ -1,4 +1,4 @@
-// Aligned representations are alike whoever's map an image went through, networks learn from them, and their messages are counted.
+// Tests that aligned representations agree across workers, that networks learn from them, and that their messages are counted.
 // ranks: 1 2
 #include "bench/train/tasks/collaboration.h"
 
@@ -6,14 +6,13 @@
 
 #include <cmath>
 
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
 
 namespace skewbench::train {
 namespace {
 
-/// Every test image four times, once through each worker's map.
+/// Passes every test image through the projections of all four workers.
 TEST(Collaboration, MapsAgree) {
   partitions::Dataset data = partitions::load_dataset("synthetic:12x12x1,10,2000,50", "", 1);
   const partitions::Partition partition = partitions::make_partition("label:50", data.train.labels, 10, 4, 1);
@@ -33,14 +32,14 @@ TEST(Collaboration, MapsAgree) {
       sum += std::pow(std::to_integer<int>(test.sample(a, data.shape)[k]) - std::to_integer<int>(test.sample(b, data.shape)[k]), 2);
     return sum;
   };
-  double same = 0, others = 0;  // images, by different workers
+  double same = 0, others = 0;  // distances across workers, for the same image and for different images
   for (int64_t t = 0; t + 5 < 200; t += 4) same += distance(t, t + 1), others += distance(t, t + 5);
   EXPECT_LT(same, 0.5 * others);
 }
 
-TEST(Collaboration, TellsOnceAndTrains) {
-  const Settings settings = check_options(
-      from_case_string("train:collaboration:synthetic:12x12x1,4,400,100/logistic/none/complete/n4/label:50/all_reduce_sgd/seed1/batch=10"));
+TEST(Collaboration, SendsSetupMessagesOnceAndTrains) {
+  const Settings settings =
+      parse_case("train:collaboration:synthetic:12x12x1,4,400,100/logistic/none/complete/n4/label:50/all_reduce_sgd/seed1/batch=10");
   const CaseData data = load_case(settings);
   const Outcome before = train(settings, data, *exchange::test_communicator(), {.steps = 0, .evaluate = false}),
                 after = train(settings, data, *exchange::test_communicator(), {.steps = 100});

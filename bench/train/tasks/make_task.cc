@@ -19,8 +19,8 @@ namespace skewbench::train {
 namespace {
 
 constexpr const char* kQuadraticsSentence =
-    "one quadratic function a worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random ones, or those of an HDF5 "
-    "file with A, b, x0: --dataset file:PATH --model quadratics";
+    "one quadratic function per worker in double, f_i(x) = |A_i x - b_i|^2 / 2: random, or from an HDF5 file with A, b, x0 (--dataset "
+    "file:PATH --model quadratics)";
 
 constexpr const char* kPcaSentence =
     "the leading principal component of normally distributed vectors, by Krasulina's rule; the loss is the error 1 - (v'u)^2 / |v|^2";
@@ -73,8 +73,8 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
   return transform;
 }
 
-/// A host task for a run whose vectors are on a device: every vector is copied to the host and back. `--device cuda --kernels ref`
-/// computes with it, so that the same bits as on the host show that vectors, updates and messages on the device are right.
+/// Wraps a host task for vectors on a device, by copying them to the host and back. `--device cuda --kernels ref` uses it to verify the
+/// device's updates and messages bit for bit against a host run.
 class CopyThroughTask : public Task<float> {
  public:
   CopyThroughTask(std::unique_ptr<Task<float>> task, Memory memory)
@@ -115,9 +115,9 @@ std::vector<Named> list_all_datasets() {
       sentence += fmt::format("; {}={} in {}: {}", parameter.name, parameter.standard, parameter.range, parameter.sentence);
     table.push_back({name, sentence});
   };
-  table.push_back({"collaboration:NAME",
-                   "the images of that set, of which workers tell worker 0 once what private maps make of them; trained on as 50 aligned "
-                   "numbers each, by mlp or logistic"});
+  table.push_back(
+      {"collaboration:NAME",
+       "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per image; for mlp or logistic"});
   add("quadratics", kQuadraticsSentence, quadratics_parameters());
   add("pca", kPcaSentence, pca_parameters());
   return table;

@@ -1,4 +1,4 @@
-// From names to the data set and the task of a run.
+// Creates the dataset, the partition and the task of a case from its settings.
 #pragma once
 
 #include <memory>
@@ -17,18 +17,17 @@ struct Settings;
 std::vector<Named> list_all_datasets();  ///< those of partitions/, quadratics and pca
 std::vector<Named> list_all_models();    ///< the networks, quadratics and pca
 
-/// The data of a case and who holds them. Reads files; local.
+/// The dataset and its partition. load_case() reads files and is not collective.
 struct CaseData {
   partitions::Dataset dataset;
   partitions::Partition partition;
 };
 CaseData load_case(const Settings& settings);
 
-/// 8 digits over every sample and label. Samples that are read from a file are left out: the case has that file's own digits.
+/// Returns a CRC-32 of all samples and labels as 8 hex digits. It skips file-backed samples, whose hash is in the case string.
 std::string content_digits(const partitions::Dataset& dataset);
 
-/// The task of a case: float networks on images and pca, with their vectors in `memory`; double quadratics, on the host. T must be
-/// the one that the case needs.
+/// Creates the task. T must be float for networks and pca (vectors in `memory`), and double for quadratics (on the host).
 template <class T>
 std::unique_ptr<Task<T>> make_task(const Settings& settings, const partitions::Dataset& dataset, Memory memory = {});
 

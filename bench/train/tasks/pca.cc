@@ -9,14 +9,14 @@
 namespace skewbench::train {
 
 const std::vector<Parameter>& pca_parameters() {
-  static const std::vector<Parameter> table = {{"dimension", "5", "2 ..", "of a sample"}, {"samples", "1000000", "1 ..", "of all workers"}};
+  static const std::vector<Parameter> table = {{"dimension", "5", "2 ..", "sample length"}, {"samples", "1000000", "1 ..", "total count"}};
   return table;
 }
 
 partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed) {
   const int64_t d = of.count("dimension"), n = of.count("samples");
   constexpr int64_t kMostNumbers = int64_t{1} << 32;
-  REQUIRE(n <= kMostNumbers / d, "pca: {} samples of {} numbers are more than {} in all", n, d, kMostNumbers);
+  REQUIRE(n <= kMostNumbers / d, "pca: {} samples of {} values exceed the limit of {} values", n, d, kMostNumbers);
   partitions::Dataset dataset;
   dataset.name = "pca";
   dataset.source = fmt::format("{} with seed {}", of.spelling(), seed);
@@ -56,7 +56,7 @@ double Pca::loss_and_gradient(const float* v, const Batch& batch, float* gradien
   return error(v);
 }
 
-double Pca::error(const float* v) const {  // without the difference, which would lose digits
+double Pca::error(const float* v) const {  // avoids the cancellation in 1 - cos^2
   const int64_t last = layout_.parameters() - 1;
   const double others = std::inner_product(v, v + last, v, 0.0);
   return others / (others + static_cast<double>(v[last]) * v[last]);

@@ -1,9 +1,9 @@
 // The leading principal component of a stream of vectors: Krasulina's rule, whose mean over workers and mini-batches is DM-Krasulina.
-//   g = (v'Cv / |v|^2) v - Cv,  C = 1/B sum_b z_b z_b'          the "gradient" at v; v <- v - lr g is the algorithm's
+//   g = (v'Cv / |v|^2) v - Cv,  C = 1/B sum_b z_b z_b'          the "gradient" at v; the algorithm applies v <- v - lr g
 //   loss = 1 - (v'u)^2 / |v|^2                                  the error: the squared sine of the angle to the component u
 //
 // Source: Raja and Bajwa, "Distributed stochastic algorithms for high-rate streaming principal component analysis", and its code,
-// INSPIRE-Lab-US/Distributed-streaming-PCA. There lr is gamma / k in iteration k: --lr GAMMA --lr-schedule inverse:EPOCHS with one step's.
+// INSPIRE-Lab-US/Distributed-streaming-PCA. Its learning rate is gamma / k in iteration k: --lr GAMMA --lr-schedule inverse:1steps.
 #pragma once
 
 #include <vector>
@@ -14,14 +14,14 @@
 
 namespace skewbench::train {
 
-/// What may follow the name: `--dataset pca:dimension=5,samples=1000000`.
+/// The parameters in `--dataset pca:dimension=5,samples=1000000`.
 const std::vector<Parameter>& pca_parameters();
 
-/// Normally distributed vectors of float, whose covariance has the eigenvalues 1/d, 2/d .. 1, as in the source. Its eigenvectors are axes:
-/// the rule does the same in every rotated frame. No classes; the test set is one sample, as the error needs none.
+/// Returns normal float vectors with covariance eigenvalues 1/d, 2/d .. 1, as in the source. The eigenvectors are the axes, since the rule
+/// is rotation-invariant. There are no classes. The test set is one dummy sample, because the error needs no data.
 partitions::Dataset pca_dataset(const Parameters& of, uint64_t seed);
 
-/// The component sought is the last axis.
+/// The true component is the last axis.
 class Pca : public Task<float> {
  public:
   explicit Pca(int64_t dimension) { layout_.add("v", TensorKind::weight, 1, dimension); }

@@ -1,4 +1,4 @@
-// Krasulina's rule by hand, against central differences, and by an averaging algorithm against DM-Krasulina in plain loops.
+// Tests Krasulina's rule against a hand calculation and central differences, and all_reduce_sgd against a DM-Krasulina reference.
 // ranks: 1 2
 #include "bench/train/tasks/pca.h"
 
@@ -7,7 +7,6 @@
 #include <cmath>
 #include <numeric>
 
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
@@ -17,7 +16,7 @@ namespace {
 
 using Vector = std::vector<double>;
 
-TEST(Pca, IsItsFormula) {
+TEST(Pca, MatchesItsFormula) {
   Pca task(2);
   const float z[] = {1, 2}, v[16] = {1, 1};  // z'v = 3, Cv = (3, 6), v'Cv / |v|^2 = 9/2
   float gradient[16];
@@ -26,8 +25,8 @@ TEST(Pca, IsItsFormula) {
   EXPECT_EQ(gradient[1], -1.5f);
 }
 
-/// g / |v|^2 is the gradient of -v'Cv / (2 |v|^2), whose lowest point is the component.
-TEST(Pca, GoesDownTheRayleighQuotient) {
+/// g / |v|^2 is the gradient of -v'Cv / (2 |v|^2), which the leading component minimises.
+TEST(Pca, DescendsTheRayleighQuotient) {
   const partitions::Dataset data = pca_dataset({"pca", pca_parameters(), "samples=40"}, 3);
   const auto* z = reinterpret_cast<const float*>(data.train.samples.data());
   Pca task(5);
@@ -58,10 +57,10 @@ TEST(Pca, SamplesHaveTheirEigenvalues) {
 }
 
 /// Ten workers with batches of 10, gamma = 80, as published; a step is a thousandth of the epoch.
-TEST(Pca, TheMeanOfAllIsDmKrasulina) {
-  const Settings settings = check_options(from_case_string(
+TEST(Pca, AllReduceMatchesDmKrasulina) {
+  const Settings settings = parse_case(
       "train:pca:samples=100000/pca/none/complete/n10/iid/all_reduce_sgd/seed1/batch=10/lr=80/lr-schedule=inverse:0.001/momentum=0"
-      "/weight-decay=0"));
+      "/weight-decay=0");
   const CaseData data = load_case(settings);
   const auto v_after = [&](int steps) {
     return train(settings, data, *exchange::test_communicator(), {.steps = steps, .steps_per_epoch = 1000, .evaluate = false}).x[0];

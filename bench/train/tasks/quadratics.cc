@@ -17,10 +17,10 @@ namespace {
 using Vector = std::vector<double>;
 
 constexpr int64_t kLargestDimension = 1024;
-constexpr int64_t kMostElements = int64_t{1} << 28;  // of all A_i: 2 GiB, far beyond any use
-constexpr double kSingular = 1e-13;                  // a pivot that lost that much is rounding error
+constexpr int64_t kMostElements = int64_t{1} << 28;  // limit for all A_i together: 2 GiB
+constexpr double kSingular = 1e-13;                  // a relative pivot below this is rounding error
 constexpr double kSmallestSingularValue = 0.5, kLargestSingularValue = 1.0;
-enum Draw : uint32_t { kFunctions, kOptimum };  // the step of a random stream
+enum Draw : uint32_t { kFunctions, kOptimum };  // selects the random stream
 
 std::size_t index(int64_t i) { return static_cast<std::size_t>(i); }
 
@@ -54,8 +54,7 @@ Vector normals(Random& random, int64_t count) {
   return values;
 }
 
-// A random rotation or reflection, every one equally likely: orthonormalised normal rows. Gram-Schmidt twice is
-// orthogonal to rounding.
+// Returns a uniformly random orthogonal matrix. Applying Gram-Schmidt twice makes the rows orthogonal up to rounding.
 Vector random_orthogonal(Random& random, int64_t d) {
   Vector matrix = normals(random, d * d);
   for (int64_t r = 0; r < d; ++r) {
@@ -110,7 +109,7 @@ Vector solve(Vector h, Vector x) {
 // Reads a float64 dataset of `rank` dimensions and its extent.
 std::pair<Vector, std::vector<hsize_t>> read(hid_t file, const std::string& path, const char* name, int rank) {
   REQUIRE(H5Lexists(file, name, H5P_DEFAULT) > 0, "{} holds no quadratics: it has no dataset '{}'", path, name);
-  const auto set = hdf5::take(H5Dopen2(file, name, H5P_DEFAULT), H5Dclose, "'{}' of {} is no dataset", name, path);
+  const auto set = hdf5::take(H5Dopen2(file, name, H5P_DEFAULT), H5Dclose, "'{}' of {} is not a dataset", name, path);
   const auto type = hdf5::take(H5Dget_type(set), H5Tclose, "dataset '{}' of {} cannot be read", name, path);
   const auto space = hdf5::take(H5Dget_space(set), H5Sclose, "dataset '{}' of {} cannot be read", name, path);
   REQUIRE(H5Tget_class(type) == H5T_FLOAT && H5Tget_size(type) == sizeof(double), "dataset '{}' of {} is not of type float64", name, path);
@@ -134,9 +133,9 @@ std::pair<Vector, std::vector<hsize_t>> read(hid_t file, const std::string& path
 const std::vector<Parameter>& quadratics_parameters() {
   static const std::vector<Parameter> table = {
       {"zeta2", "1", "[0, inf)", "heterogeneity, the mean of |grad f_i|^2 at the common optimum"},
-      {"distance", "100", "[0, inf)", "of the common optimum from the start"},
-      {"dimension", "10", "1 ..", "of x"},
-      {"noise", "0", "[0, inf)", "root mean square length of what is added to each gradient, normally distributed"},
+      {"distance", "100", "[0, inf)", "distance from the start to the common optimum"},
+      {"dimension", "10", "1 ..", "length of x"},
+      {"noise", "0", "[0, inf)", "root mean square norm of the Gaussian gradient noise"},
   };
   return table;
 }
@@ -150,7 +149,7 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
   const int64_t d = dimension;
   REQUIRE(workers * d * d <= kMostElements, "quadratics of {} workers in {} dimensions are too large", workers, d);
   QuadraticsData data{workers, d, {}, Vector(index(workers * d)), Vector(index(d)), 0};
-  Vector optima;  // of each worker alone
+  Vector optima;  // each worker's own optimum
   for (int i = 0; i < workers; ++i) {
     Random random(seed, static_cast<uint32_t>(i), kFunctions, Purpose::synthetic_data);
     const Vector a = random_matrix(random, d), optimum = normals(random, d);
@@ -166,7 +165,7 @@ QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, d
   const Vector common = quadratics_optimum(data);
   for (std::size_t k = 0; k < optima.size(); ++k) optima[k] -= common[k % common.size()];
   set_b();
-  double mean_square = 0;  // of the gradients; and the loss there is half the mean of |b_i|^2
+  double mean_square = 0;  // mean squared gradient norm; the loss at the optimum is half the mean of |b_i|^2
   Vector gradient(index(d));
   for (int64_t i = 0; i < workers; ++i) {
     multiply_transposed(&data.a[index(i * d * d)], &data.b[index(i * d)], gradient.data(), d);

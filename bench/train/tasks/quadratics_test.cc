@@ -1,8 +1,7 @@
-// Quadratics: closed forms and central differences; the random ones have the promised spectrum, zeta2 and r0; bad files.
+// Tests quadratics: closed forms, central differences, the spectrum, zeta2 and r0 of random instances, and invalid files.
 #include "bench/train/tasks/quadratics.h"
 
 #include <gtest/gtest.h>
-#include <unistd.h>
 
 #include <cmath>
 #include <filesystem>
@@ -12,6 +11,7 @@
 
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/test_arrays.h"
+#include "partitions/temporary_folder.h"
 
 namespace skewbench::train {
 namespace {
@@ -25,7 +25,7 @@ Batch batch_of(const partitions::Split& split, const partitions::SampleShape& sh
   return {.count = count, .samples = split.sample(first, shape), .labels = split.labels.data() + first};
 }
 
-// A vector as the task wants it: padded, the gap zero.
+// Pads a vector with zeros to the task's layout.
 AlignedVector<double> padded(const Quadratics& task, const Vector& x) {
   AlignedVector<double> parameters(static_cast<std::size_t>(task.layout().size()));
   std::copy(x.begin(), x.end(), parameters.begin());
@@ -99,7 +99,7 @@ TEST(Quadratics, WeightsAndMeanOverTheBatch) {
   EXPECT_TRUE(same.ok) << same.summary;
 }
 
-TEST(Quadratics, NoiseIsOfTheWorkerAndItsDraw) {
+TEST(Quadratics, NoiseDependsOnTheWorkerAndTheDraw) {
   constexpr double kNoise = 0.3;
   constexpr int64_t kDimension = 10, kDraws = 2000;
   const QuadraticsData data = random_quadratics(2, kDimension, 1, 10, 3);
@@ -179,7 +179,6 @@ TEST(RandomQuadratics, ReachZeta2AndR0) {
 TEST(RandomQuadratics, SingularValuesAreEvenlySpaced) {
   constexpr int64_t d = 10;
   const QuadraticsData data = random_quadratics(3, d, 1, 100, 2);
-  double traces[3] = {};  // of M = A^T A: sum s^2; of M^2: sum s^4; of M^3: sum s^6
   for (int64_t i = 0; i < 3; ++i) {
     const double* a = &data.a[static_cast<std::size_t>(i * d * d)];
     Vector m(d * d), power(d * d);
@@ -187,25 +186,20 @@ TEST(RandomQuadratics, SingularValuesAreEvenlySpaced) {
       for (int64_t c = 0; c < d; ++c)
         for (int64_t k = 0; k < d; ++k) m[static_cast<std::size_t>(r * d + c)] += a[k * d + r] * a[k * d + c];
     power = m;
-    for (double& trace : traces) {
-      trace = 0;
-      for (int64_t r = 0; r < d; ++r) trace += power[static_cast<std::size_t>(r * d + r)];
+    for (int p = 1; p <= 3; ++p) {  // with M = A^T A, the trace of M^p is the sum of s^2p
+      double trace = 0, want = 0;
+      for (int k = 0; k < d; ++k) trace += power[k * d + k], want += std::pow(0.5 + 0.5 * k / (d - 1), 2 * p);
+      EXPECT_NEAR(trace, want, 1e-12) << "matrix " << i << ", power " << p;
       Vector next(d * d);
-      for (int64_t r = 0; r < d; ++r)
-        for (int64_t c = 0; c < d; ++c)
-          for (int64_t k = 0; k < d; ++k)
-            next[static_cast<std::size_t>(r * d + c)] +=
-                power[static_cast<std::size_t>(r * d + k)] * m[static_cast<std::size_t>(k * d + c)];
+      for (int r = 0; r < d; ++r)
+        for (int c = 0; c < d; ++c)
+          for (int k = 0; k < d; ++k) next[r * d + c] += power[r * d + k] * m[k * d + c];
       power = next;
     }
-    double want[3] = {};
-    for (int k = 0; k < d; ++k)
-      for (int p = 0; p < 3; ++p) want[p] += std::pow(0.5 + 0.5 * k / (d - 1), 2 * (p + 1));
-    for (int p = 0; p < 3; ++p) EXPECT_NEAR(traces[p], want[p], 1e-12) << "matrix " << i << ", power " << p + 1;
   }
 }
 
-TEST(RandomQuadratics, SeedsAndRefusals) {
+TEST(RandomQuadratics, SeedsAndInvalidArguments) {
   const QuadraticsData one = random_quadratics(4, 10, 1, 10, 1), same = random_quadratics(4, 10, 1, 10, 1),
                        other = random_quadratics(4, 10, 1, 10, 2);
   EXPECT_TRUE(compare_bits(one.a, same.a).ok && compare_bits(one.b, same.b).ok);
@@ -218,7 +212,7 @@ TEST(RandomQuadratics, SeedsAndRefusals) {
   EXPECT_NE(refusal([] { quadratics_optimum({1, 2, {1, 1, 1, 1}, {0, 0}, {0, 0}}); }).find("no unique optimum"), std::string::npos);
 }
 
-// Files to load: the datasets of a good one, each of which a test may replace or leave out.
+// One dataset of a test file. Tests start from a valid file and replace or omit datasets.
 struct Stored {
   hid_t type;
   std::vector<hsize_t> dims;
@@ -229,13 +223,9 @@ class QuadraticsFile : public ::testing::Test {
  protected:
   void SetUp() override {
     hdf5::silence();
-    folder_ = fs::temp_directory_path() / fmt::format("skewbench-quadratics-{}", getpid());
-    fs::create_directory(folder_);
-    path_ = (folder_ / "problem.h5").string();
     content_ = {
         {"A", {H5T_NATIVE_DOUBLE, {2, 3, 3}, data_.a}}, {"b", {H5T_NATIVE_DOUBLE, {2, 3}, data_.b}}, {"x0", {H5T_NATIVE_DOUBLE, {3}, x0_}}};
   }
-  void TearDown() override { fs::remove_all(folder_); }
 
   void store() const {
     const Handle file = hdf5::take(H5Fcreate(path_.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose, "cannot create");
@@ -246,22 +236,22 @@ class QuadraticsFile : public ::testing::Test {
       hdf5::check(H5Dwrite(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, stored.values.data()), "cannot write");
     }
   }
-  void refuses(const std::string& part) const {
+  void expect_rejected(const std::string& part) const {
     const std::string sentence = refusal([this] { load_quadratics(path_); });
     EXPECT_NE(sentence.find(part), std::string::npos) << sentence;
     EXPECT_NE(sentence.find("problem.h5"), std::string::npos) << sentence;
   }
-  // The content with one dataset replaced must be refused.
-  void refuses(const std::string& name, Stored stored, const std::string& part) {
+  // Expects the file to be rejected when one dataset is replaced.
+  void expect_rejected(const std::string& name, Stored stored, const std::string& part) {
     const auto kept = content_;
     content_[name] = std::move(stored);
     store();
-    refuses(part);
+    expect_rejected(part);
     content_ = kept;
   }
 
-  fs::path folder_;
-  std::string path_;
+  const partitions::TemporaryFolder folder_;
+  const std::string path_ = folder_.path("problem.h5");
   const QuadraticsData data_ = random_quadratics(2, 3, 1, 10, 1);
   const Vector x0_ = {1, -2, 3};
   std::map<std::string, Stored> content_;
@@ -293,41 +283,41 @@ TEST_F(QuadraticsFile, BigEndianIsConverted) {
 }
 
 TEST_F(QuadraticsFile, BadFiles) {
-  refuses("is missing");
+  expect_rejected("is missing");
   std::ofstream(path_) << "A = 1";
-  refuses("is not a readable HDF5 file");
+  expect_rejected("is not a readable HDF5 file");
   store();
   fs::resize_file(path_, fs::file_size(path_) / 2);
-  refuses("is not a readable HDF5 file");
+  expect_rejected("is not a readable HDF5 file");
   for (const char* name : {"A", "b", "x0"}) {
     const auto kept = content_;
     content_.erase(name);
     store();
-    refuses(fmt::format("it has no dataset '{}'", name));
+    expect_rejected(fmt::format("it has no dataset '{}'", name));
     content_ = kept;
   }
 }
 
 TEST_F(QuadraticsFile, BadDatasets) {
   const hid_t f64 = H5T_NATIVE_DOUBLE;
-  refuses("A", {H5T_NATIVE_FLOAT, {2, 3, 3}, data_.a}, "'A' of");
-  refuses("b", {H5T_NATIVE_INT64, {2, 3}, data_.b}, "is not of type float64");
-  refuses("A", {f64, {6, 3}, data_.a}, "has 2 dimensions instead of 3");
-  refuses("x0", {f64, {1, 3}, x0_}, "has 2 dimensions instead of 1");
-  refuses("A", {f64, {3, 3, 2}, data_.a}, "must be square");
-  refuses("A", {f64, {0, 3, 3}, {}}, "has 0 elements");
-  refuses("A", {f64, {1, 3, 3}, data_.a}, "'b' of");
-  refuses("b", {f64, {3, 2}, data_.b}, "has shape 3 x 2 instead of 2 x 3");
-  refuses("x0", {f64, {2}, x0_}, "has 2 elements instead of 3");
+  expect_rejected("A", {H5T_NATIVE_FLOAT, {2, 3, 3}, data_.a}, "'A' of");
+  expect_rejected("b", {H5T_NATIVE_INT64, {2, 3}, data_.b}, "is not of type float64");
+  expect_rejected("A", {f64, {6, 3}, data_.a}, "has 2 dimensions instead of 3");
+  expect_rejected("x0", {f64, {1, 3}, x0_}, "has 2 dimensions instead of 1");
+  expect_rejected("A", {f64, {3, 3, 2}, data_.a}, "must be square");
+  expect_rejected("A", {f64, {0, 3, 3}, {}}, "has 0 elements");
+  expect_rejected("A", {f64, {1, 3, 3}, data_.a}, "'b' of");
+  expect_rejected("b", {f64, {3, 2}, data_.b}, "has shape 3 x 2 instead of 2 x 3");
+  expect_rejected("x0", {f64, {2}, x0_}, "has 2 elements instead of 3");
   for (const double bad : {std::nan(""), std::numeric_limits<double>::infinity()}) {
     Vector a = data_.a, x0 = x0_;
     a.back() = x0[1] = bad;
-    refuses("A", {f64, {2, 3, 3}, a}, fmt::format("is not finite: element 17 is {}", bad));
-    refuses("x0", {f64, {3}, x0}, fmt::format("is not finite: element 1 is {}", bad));
+    expect_rejected("A", {f64, {2, 3, 3}, a}, fmt::format("is not finite: element 17 is {}", bad));
+    expect_rejected("x0", {f64, {3}, x0}, fmt::format("is not finite: element 1 is {}", bad));
   }
 }
 
-TEST_F(QuadraticsFile, LyingExtent) {
+TEST_F(QuadraticsFile, HugeDeclaredExtent) {
   // 2^40 elements of which none is stored.
   const Handle file(H5Fcreate(path_.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose);
   const hsize_t dims[] = {1 << 20, 1 << 10, 1 << 10};
@@ -336,7 +326,7 @@ TEST_F(QuadraticsFile, LyingExtent) {
     const Handle set(H5Dcreate2(file, "A", H5T_NATIVE_DOUBLE, space, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose);
   }
   H5Fflush(file, H5F_SCOPE_GLOBAL);
-  refuses("1099511627776 elements");
+  expect_rejected("1099511627776 elements");
 }
 
 }  // namespace

@@ -1,7 +1,7 @@
-// A task: what a worker minimises. Dimension, layout of the flat vector, initial vector, gradient and evaluation.
+// Task is the objective that workers minimise. It defines the parameter layout, the initial vector, the loss and its gradient.
 //
-// One task object serves all workers of a rank, one after the other: it keeps buffers and library handles, nothing of a
-// worker. So the same parameters and samples give the same bits whoever asks, and memory does not grow with workers.
+// One task object serves all workers of a rank in turn. It holds buffers and library handles but no worker state, so results depend only on
+// the parameters and samples, and memory does not grow with the worker count.
 #pragma once
 
 #include <cstddef>
@@ -17,21 +17,20 @@
 
 namespace skewbench::train {
 
-/// Samples on the host: `count` of them, one after the other, each of the data set's SampleShape. The owner is whoever
-/// filled it: a data feed, or a message from a neighbour.
+/// A view of `count` contiguous samples in host memory, each of the dataset's SampleShape. A data feed or a message owns them.
 struct Batch {
   int64_t count = 0;
   const std::byte* samples = nullptr;        ///< count x sample bytes; may be null for tasks whose samples are indices
   const int32_t* labels = nullptr;           ///< [count]
   const float* weights = nullptr;            ///< [count] sample weights; null: all 1
-  const augment::Change* changes = nullptr;  ///< [count], still to be made to the images; null: none. Only for tasks that change_images()
-  int worker = 0;                            ///< who drew them, and
-  int64_t before = 0;  ///< how many samples it had drawn before: together the name of what a task draws by chance for this batch
-  const int64_t* numbers = nullptr;  ///< [count] of the samples in the training set; null: unknown
-  augment::Problem change{};         ///< what `changes` are made to
+  const augment::Change* changes = nullptr;  ///< [count] pending augmentation, or null; only if Task::changes_images()
+  int worker = 0;                            ///< the worker that drew the samples
+  int64_t before = 0;                        ///< samples it drew earlier; with `worker`, the key of the task's random numbers
+  const int64_t* numbers = nullptr;          ///< [count] indices into the training set, or null if unknown
+  augment::Problem change{};                 ///< image geometry for `changes`
 };
 
-using Evaluation = softmax_cross_entropy::Evaluation;  ///< of a task without classes the loss alone means something
+using Evaluation = softmax_cross_entropy::Evaluation;  ///< without classes, only the loss is meaningful
 
 template <class T>
 class BasicNetwork;
@@ -45,22 +44,22 @@ class Task {
   virtual double flops_per_sample() const = 0;  ///< forward and backward, by the suite's convention; 0 if not meaningful
   virtual bool has_classes() const = 0;
 
-  /// The least mean loss over the test samples that any parameters have; NaN where nobody knows.
+  /// Returns the minimum of the mean test loss, or NaN if it is unknown.
   virtual double lowest_loss() const { return std::numeric_limits<double>::quiet_NaN(); }
 
-  /// Where parameters and gradients lie. Samples lie on the host.
+  /// Returns the memory of parameters and gradients. Samples are always on the host.
   virtual Memory memory() const { return {}; }
 
-  /// Whether images are changed after they have crossed to a device, instead of by the feed.
+  /// Returns whether the task augments images on the device. Otherwise the feed does it.
   virtual bool changes_images() const { return false; }
 
-  /// Allocates what batches of so many samples will need, so that a device too small for it is found before the first step.
+  /// Allocates buffers for a batch size, so that a lack of device memory shows before the first step.
   virtual void reserve(int64_t) {}
 
-  /// Has `action` called between the layers of a network, where there are some: who has messages under way drives them there.
+  /// Sets a callback that runs between a network's layers. The exchange uses it to progress messages in flight.
   virtual void call_between_layers(std::function<void()>) {}
 
-  /// The network behind it, for who cuts it in two (algorithms/splitnn.cc); null where there is none with its vectors in memory().
+  /// Returns the network for algorithms/splitnn.cc, or null if there is none in memory().
   virtual BasicNetwork<T>* network_to_cut() { return nullptr; }
 
   /// Writes the initial vector [layout().size()] on the host, gaps zero; the same for every worker.
@@ -70,14 +69,14 @@ class Task {
   /// Gaps are zero; the range of a running statistic receives the statistic of this batch, which the optimiser folds in.
   virtual double loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) = 0;
 
-  /// The same for a caller that goes on at once: a device may still be at it. `loss` is there after settle() and must live until
-  /// then; the samples may be changed at once, and what the device does later sees the gradient.
+  /// The asynchronous version. `loss` is written by settle() and must live until then. The samples may be overwritten immediately, and
+  /// later device work sees the gradient.
   virtual void enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
     loss = loss_and_gradient(parameters, batch, gradient);
   }
   virtual void settle() {}
 
-  /// Sums over all samples, in inner batches of the task's choice; running statistics as they stand in `parameters`.
+  /// Returns sums over all samples, using the running statistics in `parameters`. The task chooses the batch size.
   virtual Evaluation evaluate(const T* parameters, const Batch& samples) = 0;
 };
 

@@ -1,23 +1,19 @@
-// Whole cases from options to result file, at the edges: few workers, steps of evaluation, what a verdict is about.
+// Tests edge cases of whole runs: few workers, evaluation steps and verdicts.
 // ranks: 1 2
-#include "bench/train/train_case.h"
+#include "bench/train/case_runner.h"
 
 #include <gtest/gtest.h>
-#include <unistd.h>
 
 #include <filesystem>
 #include <utility>
 
-#include "bench/train/algorithms/algorithm.h"
-#include "bench/train/evaluation.h"
-#include "bench/train/settings/case_string.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
+#include "partitions/temporary_folder.h"
 
 namespace skewbench::train {
 namespace {
 
-namespace fs = std::filesystem;
 using Choices = std::vector<std::pair<const char*, const char*>>;
 
 /// Trains a small network on small images with these options in place of the defaults; returns the verdict.
@@ -27,20 +23,15 @@ std::string verdict_of(const Choices& choices) {
   for (const auto& [name, value] : Choices{{"dataset", "synthetic:4x4x1,2,64,16"}, {"model", "logistic"}, {"batch", "4"}})
     options.set(name, value);
   for (const auto& [name, value] : choices) options.set(name, value);
-  const fs::path folder = fs::temp_directory_path() / ("skewbench_train_case_" + std::to_string(getpid()));  // rank 0 writes
-  if (communicator.rank() == 0) fs::create_directory(folder);
-  std::string verdict;
-  try {
-    verdict = train_case(check_options(options), folder / "result.h5", "test", communicator);
-  } catch (const std::exception& error) {
-    ADD_FAILURE() << error.what();
-  }
-  EXPECT_TRUE(communicator.rank() != 0 || fs::exists(folder / "result.h5"));
-  if (communicator.rank() == 0) fs::remove_all(folder);
-  return verdict;
+  const partitions::TemporaryFolder folder;  // only rank 0 writes
+  const Settings settings = check_options(options);
+  const auto runner = start_case(settings, folder.path("result.h5"), "test", communicator);
+  for (; runner->begin_step(); runner->end_step()) runner->algorithm().step();
+  EXPECT_TRUE(communicator.rank() != 0 || std::filesystem::exists(folder.path("result.h5")));
+  return runner->verdict();
 }
 
-TEST(TrainCase, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
+TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
   for (const char* workers : {"1", "2"}) {
     if (exchange::test_communicator()->size() > std::stoi(workers)) continue;
     for (const char* topology :
@@ -49,7 +40,7 @@ TEST(TrainCase, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
         try {
           check_topology_of(algorithm, topology::make_topology(topology, std::stoi(workers)));
         } catch (const Error&) {
-          continue;  // refused in a sentence before anything starts
+          continue;  // the algorithm does not support this topology
         }
         EXPECT_EQ(verdict_of({{"workers", workers}, {"topology", topology}, {"algorithm", algorithm.name.c_str()}, {"epochs", "1"}}),
                   "PASSED")
@@ -60,14 +51,14 @@ TEST(TrainCase, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
 }
 
 // The only loss of this run is taken before its only update, and is finite.
-TEST(TrainCase, AModelThatIsNotFiniteDoesNotPass) {
+TEST(CaseRunner, AModelThatIsNotFiniteDoesNotPass) {
   EXPECT_EQ(verdict_of({{"workers", "16"}, {"epochs", "1"}, {"lr", "1e38"}, {"eval-samples", "16"}}), "DIVERGED");
   EXPECT_EQ(verdict_of({{"workers", "16"}, {"epochs", "1"}, {"lr", "1e-3"}, {"eval-samples", "16"}}), "PASSED");
 }
 
-TEST(Evaluation, EachWorkerIsAskedWhatItKnowsBest) {
-  const Settings settings = check_options(
-      from_case_string("train:synthetic:6x6x1,8,800,200/logistic/none/ring/n4/similar:1/d_psgd/seed1/batch=10/eval-samples=80"));
+TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
+  const Settings settings =
+      parse_case("train:synthetic:6x6x1,8,800,200/logistic/none/ring/n4/similar:1/d_psgd/seed1/batch=10/eval-samples=80");
   const CaseData data = load_case(settings);
   const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = 20});
   const auto task = make_task<float>(settings, data.dataset);

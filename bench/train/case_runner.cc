@@ -1,13 +1,13 @@
-#include "bench/train/train_case.h"
+#include "bench/train/case_runner.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <functional>
 #include <limits>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <set>
 #include <span>
@@ -29,9 +29,9 @@ namespace skewbench::train {
 
 namespace {
 
-constexpr int64_t kStepsBetweenChecks = 25;  // how often the ranks ask each other whether a loss is not finite
+constexpr int64_t kStepsBetweenChecks = 25;  // interval of the collective check for non-finite losses
 
-/// Of the graph that holds every edge of a period.
+/// Returns the diameter of the union of all graphs in a period.
 std::optional<int> diameter_of_period(const topology::Topology& topology, int lane) {
   if (topology.period == 1) return topology.graph(0, lane).diameter();
   std::set<topology::Edge> edges;
@@ -69,11 +69,11 @@ TextPairs describe_topology(const topology::Topology& topology) {
           {"smallest_eigenvalue", smallest}};
 }
 
-/// What `--kernels vendor` had to launch by hand so far, and why; empty where there is nothing.
+/// Lists the operations for which `--kernels vendor` fell back to hand-written kernels, with the reasons. May be empty.
 std::string describe_by_hand(const device::Queue& queue) {
   std::string text;
   for (const auto& [operation, refusal] : queue.by_hand())
-    text += fmt::format("{}{} ({})", text.empty() ? "by hand, as cuDNN refused: " : ", ", operation, refusal);
+    text += fmt::format("{}{} ({})", text.empty() ? "hand-written kernels used where cuDNN has none: " : ", ", operation, refusal);
   return text;
 }
 
@@ -87,22 +87,12 @@ std::string joined_warnings(const Settings& settings, const partitions::Dataset&
   return fmt::format("{}", fmt::join(warnings, "; "));
 }
 
-/// For errors that are the same on all ranks.
-template <class Action>
-auto agreed(Action action) {
-  try {
-    return action();
-  } catch (const Error& error) {
-    throw AgreedError(error.what());
-  }
-}
-
-/// One case in progress: everything between set-up and the final file.
+/// Implements CaseRunner for the task's scalar type.
 template <class T>
-class CaseRunner {
+class TypedCaseRunner : public CaseRunner {
  public:
-  CaseRunner(const Settings& settings, const std::string& out, const std::string& command_line, const exchange::Communicator& communicator,
-             const CheckpointRules& rules, CaseData data)
+  TypedCaseRunner(const Settings& settings, const std::string& out, const std::string& command_line,
+                  const exchange::Communicator& communicator, const CheckpointRules& rules, CaseData data)
       : settings_(settings), communicator_(communicator), data_(std::move(data)),
         cores_(harness::count_cores(communicator.handle(), settings.threads)),
         trainer_(settings, data_.dataset, data_.partition, communicator),
@@ -114,8 +104,8 @@ class CaseRunner {
       if (settings_.eval_gossip > 0)
         ctx_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
-      REQUIRE(ctx_.epoch_after(1) <= 1, "{} workers with batches of {} take {} samples a step; the training set has {}", settings_.workers,
-              settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
+      REQUIRE(ctx_.epoch_after(1) <= 1, "{} workers with batches of {} need {} samples per step, but the training set has {}",
+              settings_.workers, settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
       steps_ = std::llround(steps_in(settings_.epochs));
       REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, ctx_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
@@ -123,57 +113,69 @@ class CaseRunner {
     if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state(), recorded_names());
     exchange::agree(communicator, [&] {
       if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line), past_.rows);
-      if (communicator.rank() == 0 && past_.costs.step == 0) checkpoints_.remove_all();  // damaged, or not wanted
+      if (communicator.rank() == 0 && past_.costs.step == 0) checkpoints_.remove_all();  // damaged or discarded
     });
   }
 
-  std::string execute() {
-    Progress progress(stdout, communicator_.rank() == 0, steps_,
+  void start() {
+    progress_.emplace(stdout, communicator_.rank() == 0, steps_,
                       settings_.epochs.is_steps ? ctx_.epoch_after(steps_) : settings_.epochs.count);
-    progress.headline(settings_.case_string);
-    progress.headline(summary());
-    if (settings_.preflight) progress.headline("preflight: " + preflight_);
-    if (!warning_.empty()) progress.headline("WARNING: " + warning_);
-    const auto evaluations = evaluation_steps(steps_in(settings_.eval_every), steps_);
-    for (const std::string& warning : checkpoints_.warnings()) progress.headline("WARNING: " + warning);
-    if (past_.costs.step > 0) progress.headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
+    progress_->headline(settings_.case_string);
+    progress_->headline(summary());
+    if (settings_.preflight) progress_->headline("preflight: " + preflight_);
+    if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
+    evaluations_ = evaluation_steps(steps_in(settings_.eval_every), steps_);
+    for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
+    if (past_.costs.step > 0) progress_->headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
-    const int64_t first = past_.costs.step;
-    if (first == 0) record(0, /*full=*/false, progress);
-    else take_costs(past_.costs);
+    step_ = past_.costs.step;
+    if (step_ == 0) record(0, /*full=*/false);
+    else restore_timers(past_.costs);
     if (settings_.trajectory) append_trajectory();
-    auto next = std::ranges::upper_bound(evaluations, first);
-    for (int64_t step = first; step < steps_; ++step) {
-      trainer_.step(ctx_.epoch_after(step));
-      if (settings_.trajectory) append_trajectory();
-      progress.step(step + 1, MPI_Wtime() - start_);
-      const bool is_due = step + 1 == *next;
-      if (is_due || step % kStepsBetweenChecks == 0) {
-        if (const std::string reason = who_diverged(); !reason.empty()) {
-          record(step + 1, /*full=*/false, progress);
-          return diverged(reason, progress);
-        }
+  }
+
+  Algorithm& algorithm() override { return trainer_.algorithm(); }
+  const std::string& verdict() const override { return verdict_; }
+
+  bool begin_step() override {
+    if (verdict_.empty() && step_ >= steps_) passed();
+    if (verdict_.empty()) trainer_.begin_step(ctx_.epoch_after(step_));
+    return verdict_.empty();
+  }
+
+  void end_step() override {
+    ++step_;
+    if (settings_.trajectory) append_trajectory();
+    progress_->step(step_, MPI_Wtime() - start_);
+    const auto next = std::ranges::lower_bound(evaluations_, step_);
+    const bool is_due = step_ == *next;
+    if (is_due || step_ % kStepsBetweenChecks == 1) {
+      if (const std::string reason = first_divergence(); !reason.empty()) {
+        record(step_, /*full=*/false);
+        return diverged(reason);
       }
-      if (is_due) {
-        ++next;
-        const bool full = evaluations.end() - next < settings_.eval_full;  // `next` is the one after this
-        // The last steps change models that no training loss is taken of any more.
-        if (const std::string reason = record(step + 1, full, progress); !reason.empty()) return diverged(reason, progress);
-        if (has_reached_target(step + 1)) steps_ = step + 1;
-      }
-      if (step + 1 < steps_ && !settings_.trajectory && write_checkpoint(step + 1, progress)) return "STOPPED";
     }
-    if (const std::string by_hand = trainer_.queue() ? describe_by_hand(*trainer_.queue()) : ""; !by_hand.empty())
-      progress.headline(by_hand);
-    const std::string warning = warning_between_averages();
-    if (!warning.empty()) progress.headline("WARNING: " + warning);
-    return finish("PASSED", "", warning);
+    if (is_due) {
+      const bool full = evaluations_.end() - next <= settings_.eval_full;
+      // No training loss has seen the latest update, so the evaluation checks for divergence too.
+      if (const std::string reason = record(step_, full); !reason.empty()) return diverged(reason);
+      if (has_reached_target(step_)) steps_ = step_;
+    }
+    if (step_ < steps_ && !settings_.trajectory && write_checkpoint(step_)) verdict_ = "STOPPED";
   }
 
  private:
+  void passed() {
+    if (const std::string by_hand = trainer_.queue() ? describe_by_hand(*trainer_.queue()) : ""; !by_hand.empty())
+      progress_->headline(by_hand);
+    const std::string warning = warning_between_averages();
+    if (!warning.empty()) progress_->headline("WARNING: " + warning);
+    finish("PASSED", "", warning);
+  }
+
   double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_.steps_in(duration.count); }
 
-  /// Whether the evaluation after this step meets --stop-at. A continued run may know later rows already.
+  /// Returns whether the evaluation after this step meets --stop-at. A resumed run may already have later rows.
   bool has_reached_target(int64_t step) const {
     const EvaluationRow& row = past_.rows.back();
     return settings_.stop_at && row.step == step && row.loss_of_average - ctx_.task().lowest_loss() <= *settings_.stop_at;
@@ -188,15 +190,15 @@ class CaseRunner {
         since == steps_ ? "before its first average" : fmt::format("between two averages (the last at step {})", steps_ - since));
   }
 
-  std::string diverged(const std::string& reason, Progress& progress) {
-    progress.headline("DIVERGED: " + reason);
-    return finish("DIVERGED", reason);
+  void diverged(const std::string& reason) {
+    progress_->headline("DIVERGED: " + reason);
+    finish("DIVERGED", reason);
   }
 
-  /// If one is due. Whether the run is to end with it.
-  bool write_checkpoint(int64_t step, Progress& progress) {
+  /// Writes a checkpoint if one is due. Returns whether the run must stop.
+  bool write_checkpoint(int64_t step) {
     const Checkpoints::Demand demand = checkpoints_.demand(step);
-    if (demand == Checkpoints::Demand::none || !who_diverged().empty()) return false;  // which ends by itself in some steps
+    if (demand == Checkpoints::Demand::none || !first_divergence().empty()) return false;  // a diverged run ends soon anyway
     Past past = past_;
     past.costs.step = step;
     gather_seconds(past.costs);
@@ -205,15 +207,15 @@ class CaseRunner {
     const std::string error = checkpoints_.write(ctx_.state(), std::move(past));
     const bool is_end = demand == Checkpoints::Demand::write_and_stop;
     if (!error.empty() && is_end) throw AgreedError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
-    if (!error.empty()) progress.headline(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
+    if (!error.empty()) progress_->headline(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
     else if (is_end)
-      progress.headline(
+      progress_->headline(
           fmt::format("stopped on request after step {}, with a checkpoint within {:.2g} s; the same command goes on from there", step,
                       MPI_Wtime() - start));
     return is_end;
   }
 
-  /// What the case comes to, in a line or two of a log.
+  /// Summarises the case for the log.
   std::string summary() {
     std::string text;
     for (auto [name, value] : topology_texts_) {
@@ -224,7 +226,7 @@ class CaseRunner {
                        ctx_.task().layout().parameters(), steps_, communicator_.size(), communicator_.size() == 1 ? "" : "s",
                        settings_.threads > 1 ? fmt::format(" of {} threads", settings_.threads) : "",
                        trainer_.queue() ? fmt::format(" on {}, {}", describe_device(trainer_.queue()), exchange_.transport().name()) : "",
-                       cores_.is_oversubscribed ? " on fewer cores: its times are no timings" : "");
+                       cores_.is_oversubscribed ? " on fewer cores: timings are unreliable" : "");
   }
 
   RunDescription describe(const std::string& command_line) {
@@ -272,8 +274,8 @@ class CaseRunner {
     return names;
   }
 
-  /// Of all workers' training losses the first that is not finite; empty if there is none.
-  std::string who_diverged() {
+  /// Collective. Describes the first non-finite training loss of any worker. Empty if there is none.
+  std::string first_divergence() {
     const int64_t workers = settings_.workers, none = std::numeric_limits<int64_t>::max();
     const auto mine = ctx_.diverged();
     int64_t first = mine ? mine->step * workers + mine->worker : none;
@@ -282,13 +284,13 @@ class CaseRunner {
                          : fmt::format("the training loss of worker {} is not finite in step {}", first % workers, first / workers + 1);
   }
 
-  /// Evaluates and appends a row, unless a run that was killed after its last checkpoint has done so. Returns which model is not
-  /// finite, or has a loss that is not; empty if none.
-  std::string record(int64_t step, bool full, Progress& progress) {
+  /// Evaluates and appends a row, unless a run that was killed after its last checkpoint already wrote it. Returns a message if a model or
+  /// its loss is not finite, and an empty string otherwise.
+  std::string record(int64_t step, bool full) {
     const auto known = std::ranges::find(past_.rows, step, &EvaluationRow::step);
     if (known != past_.rows.end()) {
       ctx_.take_losses();
-      take_costs(*known);
+      restore_timers(*known);
       return why_not_finite(*known);
     }
     EvaluationRow row;
@@ -308,10 +310,12 @@ class CaseRunner {
     row.accuracy_of_average = numbers.accuracy_of_average;
     row.consensus_distance = numbers.consensus_distance;
     if (step == steps_ && settings_.eval_gossip > 0) after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
-    gather_costs(row);
-    gather_recorded(row);
+    row.payload_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
+    row.wire_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
+    gather_seconds(row);
+    for (const auto& recorded : ctx_.recorded()) row.recorded.push_back(ctx_.collect(recorded.of));
     write([&](ResultFile& file) { file.append(row); });
-    progress.evaluation(row);
+    progress_->evaluation(row);
     return why_not_finite(past_.rows.emplace_back(std::move(row)));
   }
 
@@ -323,25 +327,13 @@ class CaseRunner {
   }
 
   double mean_training_loss(int64_t step) {
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
     double sum = 0;
-    for (const double loss : exchange::all_gather(communicator_, placement_, uncounted, ctx_.take_losses())) sum += loss;
+    for (const double loss : ctx_.take_losses()) sum += loss;
     const auto count = static_cast<double>(step - (past_.rows.empty() ? 0 : past_.rows.back().step)) * settings_.workers;
     return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
   }
 
-  void gather_costs(EvaluationRow& row) {
-    std::vector<exchange::EdgeBytes> local;
-    for (int i = placement_.first(); i < placement_.last(); ++i) local.push_back(ctx_.meter().ledger.sent_by(i));
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-    for (const auto& sent : exchange::all_gather(communicator_, placement_, uncounted, local)) {
-      row.payload_bytes.push_back(sent.payload);
-      row.wire_bytes.push_back(sent.wire);
-    }
-    gather_seconds(row);
-  }
-
-  /// What a rank spends in a phase, and where a row has it.
+  /// Pairs each phase timer with its column in a row.
   static constexpr std::pair<double exchange::PhaseSeconds::*, std::vector<double> EvaluationRow::*> kPhases[] = {
       {&exchange::PhaseSeconds::compute, &EvaluationRow::seconds_compute},
       {&exchange::PhaseSeconds::exchange, &EvaluationRow::seconds_exchange},
@@ -357,22 +349,13 @@ class CaseRunner {
     row.seconds_total = MPI_Wtime() - start_;
   }
 
-  /// The clocks go on from what they showed then.
-  void take_costs(const EvaluationRow& row) {
+  /// Resumes the timers from the values in a row.
+  void restore_timers(const EvaluationRow& row) {
     for (const auto& [phase, column] : kPhases) ctx_.meter().seconds.*phase = (row.*column)[static_cast<std::size_t>(communicator_.rank())];
     start_ = MPI_Wtime() - row.seconds_total;
   }
 
-  void gather_recorded(EvaluationRow& row) {
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
-    for (const auto& recorded : ctx_.recorded()) {
-      std::vector<double> local;
-      ctx_.for_each_worker([&](int i) { local.push_back(recorded.of(i)); });
-      row.recorded.push_back(exchange::all_gather(communicator_, placement_, uncounted, local));
-    }
-  }
-
-  /// The trainable parameters of all workers, without the gaps of the flat vector, as float64.
+  /// Appends the trainable parameters of all workers as float64, without the gaps of the flat vector.
   void append_trajectory() {
     std::vector<double> local;
     std::vector<T> x(static_cast<std::size_t>(ctx_.task().layout().size()));
@@ -389,16 +372,16 @@ class CaseRunner {
     write([&](ResultFile& file) { file.append_trajectory({reinterpret_cast<const double*>(all.data()), all.size() / sizeof(double)}); });
   }
 
-  std::string finish(const std::string& verdict, const std::string& reason, const std::string& warning = "") {
+  void finish(const std::string& verdict, const std::string& reason, const std::string& warning = "") {
     const std::vector<EdgeRow> edges = gather_edges();
     write([&](ResultFile& file) {
       file.finish(verdict, reason, edges, warning);
       checkpoints_.remove_all();
     });
-    return verdict;
+    verdict_ = verdict;
   }
 
-  /// Collective: a full disk or a deleted file ends every rank with the same sentence.
+  /// Collective. A full disk or a deleted file makes every rank throw the same error.
   void write(const std::function<void(ResultFile&)>& action) {
     agreed([&] {
       exchange::agree(communicator_, [&] {
@@ -411,14 +394,10 @@ class CaseRunner {
     std::vector<int64_t> mine, all;
     for (const auto& [edge, bytes] : ctx_.meter().ledger.edges()) mine.insert(mine.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
     int count = static_cast<int>(mine.size());
-    std::vector<int> counts(static_cast<std::size_t>(communicator_.size())), offsets;
+    std::vector<int> counts(static_cast<std::size_t>(communicator_.size())), offsets(counts.size());
     MPI_CALL(MPI_Gather(&count, 1, MPI_INT, counts.data(), 1, MPI_INT, 0, communicator_.handle()));
-    int total = 0;
-    for (const int of_rank : counts) {
-      offsets.push_back(total);
-      total += of_rank;
-    }
-    all.resize(static_cast<std::size_t>(total));
+    std::exclusive_scan(counts.begin(), counts.end(), offsets.begin(), 0);
+    all.resize(static_cast<std::size_t>(offsets.back() + counts.back()));
     MPI_CALL(
         MPI_Gatherv(mine.data(), count, MPI_INT64_T, all.data(), counts.data(), offsets.data(), MPI_INT64_T, 0, communicator_.handle()));
     std::vector<EdgeRow> edges;
@@ -438,19 +417,22 @@ class CaseRunner {
   const exchange::Placement& placement_ = exchange_.placement();
   std::unique_ptr<Evaluator<T>> evaluator_;
   std::vector<double> after_gossip_;  // [worker]; empty before the last step
-  std::string preflight_;             // what it saw
+  std::string preflight_;             // its report
   TextPairs topology_texts_;          // rank 0
   std::unique_ptr<ResultFile> file_;  // rank 0
   Checkpoints checkpoints_;
-  Past past_;  // rows of this process included
-  int64_t steps_ = 0;
+  Past past_;  // includes the rows of this process
+  std::optional<Progress> progress_;
+  std::vector<int64_t> evaluations_;  // the steps that are followed by an evaluation
+  int64_t step_ = 0, steps_ = 0;      // done, and in total
+  std::string verdict_;
   double start_ = 0;
 };
 
 }  // namespace
 
-std::string train_case(const Settings& settings, const std::string& out, const std::string& command_line,
-                       const exchange::Communicator& communicator, const CheckpointRules& rules) {
+std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::string& out, const std::string& command_line,
+                                       const exchange::Communicator& communicator, const CheckpointRules& rules) {
   const auto set_up = [&](auto scalar) {
     using T = decltype(scalar);
     CaseData data;
@@ -462,10 +444,14 @@ std::string train_case(const Settings& settings, const std::string& out, const s
       }
       data = load_case(settings);
     });
-    return std::make_unique<CaseRunner<T>>(settings, out, command_line, communicator, rules, std::move(data));
+    return std::make_unique<TypedCaseRunner<T>>(settings, out, command_line, communicator, rules, std::move(data));
   };
-  if (settings.is_quadratics) return agreed([&] { return set_up(double{}); })->execute();
-  return agreed([&] { return set_up(float{}); })->execute();
+  const auto start = [&](auto scalar) -> std::unique_ptr<CaseRunner> {
+    auto runner = agreed([&] { return set_up(scalar); });
+    runner->start();
+    return runner;
+  };
+  return settings.is_quadratics ? start(double{}) : start(float{});
 }
 
 }  // namespace skewbench::train

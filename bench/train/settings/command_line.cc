@@ -1,0 +1,205 @@
+#include "bench/train/settings/command_line.h"
+
+#include <fmt/ranges.h>
+
+#include <iostream>
+
+#include "bench/train/algorithms/algorithm.h"
+#include "bench/train/models/models.h"
+#include "bench/train/results/build_hash.h"
+#include "bench/train/settings/case_string.h"
+#include "bench/train/settings/settings.h"
+#include "bench/train/tasks/make_task.h"
+#include "kernels/base/version.h"
+
+namespace skewbench::train {
+namespace {
+
+const OptionGroup kExecution = {
+    "Execution (not part of the case)",
+    {{"data", "", "Folder with the dataset and the files that options refer to."},
+     {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it."},
+     {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},
+     {"preflight", "false", "Check that all ranks have the same program and data and that the disk has room, then time the exchange."},
+     {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
+     {"if-changed", "refuse",
+      "Action if the program or data changed since the checkpoint: refuse | go-on (resume) | begin-anew (restart)."}}};
+
+const OptionGroup kOutput = {
+    "Case and result",
+    {{"out", "", "Result file, NAME.h5. FOLDER/ stands for FOLDER/TOPOLOGY-ALGORITHM-SKEW-DIGITS.h5.", kCommon},
+     {"case", "", "All options as one string, as printed in logs.", kCommon},
+     {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."}}};
+
+const OptionGroup kQueries = {
+    "Print and exit",
+    {{"list", "false", "All algorithms, topologies, models and other names. Columns: kind, name, description.", kCommon},
+     {"show-case", "false", "The case string."},
+     {"show-config", "false", "The case string, the build hash and every option."},
+     {"show-configs", "false", "The same for each tab-separated command line on the standard input."},
+     {"version", "false", "The version."},
+     {"help", "false", "The common options. Also -h."},
+     {"help-all", "false", "All options, in full.", kCommon}}};
+
+std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
+  groups.insert(groups.begin(), case_options().begin(), case_options().end());
+  return groups;
+}
+
+const Option& find_option(const std::string& dashed_name) {
+  static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
+  std::vector<std::string> known;
+  for (const OptionGroup& group : groups)
+    for (const Option& option : group.options)
+      if (known.emplace_back("--" + option.name) == dashed_name) return option;
+  fail("unknown option '{}'; did you mean '{}'? See --help-all", dashed_name, nearest_name(dashed_name, known));
+}
+
+/// Reads `--name value`, `--name=value` and `--flag` into a map from names to values.
+std::map<std::string, std::string> read_arguments(const std::vector<std::string>& words) {
+  std::map<std::string, std::string> given;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::string word = words[i] == "-h" ? "--help" : words[i];
+    REQUIRE(word.starts_with('-'), "'{}' is not an option; options start with --", word);
+    const std::size_t equals = word.find('=');
+    const Option& option = find_option(word.substr(0, equals));
+    const bool is_last = i + 1 == words.size();
+    std::string value = "true";
+    if (equals != std::string::npos) {
+      value = word.substr(equals + 1);
+    } else if (option.default_value == "false") {
+      REQUIRE(is_last || words[i + 1].starts_with('-'), "{} takes no value, but '{}' follows it", word, words[i + 1]);
+    } else {
+      REQUIRE(!is_last && !words[i + 1].starts_with("--"), "{} needs a value", word);
+      value = words[++i];
+    }
+    REQUIRE(given.emplace(option.name, value).second, "--{} is given twice: {}, {}", option.name, given[option.name], value);
+  }
+  return given;
+}
+
+std::string help_text(bool all) {
+  constexpr std::size_t kIndent = 21, kWidth = 80;
+  std::string text = "Trains one case and writes its result file. Defaults are in brackets.\n\n";
+  for (const OptionGroup& group : case_options_and({kExecution, kOutput, kQueries})) {
+    if (all || std::ranges::any_of(group.options, &Option::is_common)) text += group.title + ":\n";
+    for (const Option& option : group.options) {
+      if (!all && !option.is_common) continue;
+      std::string help = all ? option.help : option.help.substr(0, (option.help + " ").find(". ") + 1);
+      if (!option.default_value.empty() && option.default_value != "false") help += " [" + option.default_value + "]";
+      text += fmt::format("{:<{}}", "  --" + option.name, kIndent);
+      for (const std::string& word : split_at(' ', help)) {
+        if (text.size() - text.rfind('\n') + word.size() > kWidth) text += "\n" + std::string(kIndent, ' ');
+        text += " " + word;
+      }
+      text += "\n";
+    }
+  }
+  return text;
+}
+
+/// Returns one line per name: kind, name and description, separated by tabs. Sweep files may set the options listed here.
+std::string list_text() {
+  std::string text;
+  const auto add = [&](const char* kind, const auto& table) {
+    for (const auto& entry : table) {
+      text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.sentence);
+      if constexpr (!std::is_same_v<decltype(entry), const Named&>)
+        for (const auto& [name, default_value, range, help] : entry.parameters)
+          text += fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
+    }
+  };
+  add("algorithm", algorithm_table());
+  add("codec", codec::list_codecs());
+  add("topology", topology::list_topologies());
+  add("weights", topology::list_weights());
+  add("skew", partitions::list_partitioners());
+  add("dataset", list_all_datasets());
+  add("model", list_all_models());
+  add("norm", std::vector<Named>{{"none", "no normalisation"}, {"batch", "batch norm"}, {"group", "group norm; group:G for G groups"}});
+  for (const DeviceOperation& operation : device_operations())
+    text += fmt::format("operation\t{}\t{}{}\n", operation.name, fmt::join(operation.ideas, ", "), operation.has_vendor ? "; cuDNN" : "");
+  for (const OptionGroup& group : case_options_and({kExecution}))
+    for (const auto& [name, value, help, is_common] : group.options)
+      text += fmt::format("option\t{}\t{}{}\n", name, help, value.empty() ? "" : " (default: " + value + ")");
+  return text;
+}
+
+/// Returns the configuration that a result file would store, as lines of name, tab and value.
+std::string config_text(const Settings& settings) {
+  static std::map<std::pair<std::string, std::string>, std::string> builds;  // cached, because a sweep has thousands of cases
+  std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
+  if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
+  std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
+  for (const auto& [name, value] : settings.options.all()) text += fmt::format("{}\t{}\n", name, value);
+  return text;
+}
+
+/// Returns config_text(), or `error` and a message, for each command line. An empty line ends each answer.
+std::string configs_text(std::istream& command_lines) {
+  std::map<std::pair<std::string, std::string>, std::string> hashed;  // so that each dataset file is read once
+  std::string answers;
+  for (std::string text; std::getline(command_lines, text);) {
+    std::vector<std::string> words = split_at('\t', text);
+    if (words.back().empty()) words.pop_back();
+    try {
+      CommandLine line = parse_command_line(words);
+      const std::pair dataset{line.data, line.options.text("dataset")};
+      if (hashed.contains(dataset)) line.options.set("dataset", hashed[dataset]);
+      const Settings settings = check_options(line.options, line.data, /*is_only_named=*/true);
+      if (dataset.second.starts_with("file:")) hashed[dataset] = settings.options.text("dataset");
+      answers += config_text(settings) + "\n";
+    } catch (const Error& error) {
+      answers += fmt::format("error\t{}\n\n", error.what());
+    }
+  }
+  return answers;
+}
+
+}  // namespace
+
+CommandLine parse_command_line(const std::vector<std::string>& words) {
+  std::map<std::string, std::string> given = read_arguments(words);
+  CommandLine line;
+  if (given.contains("case")) line.options = from_case_string(given["case"]);
+  for (const auto& [name, value] : given) {
+    if (std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
+    if (!line.options.all().contains(name)) continue;
+    REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
+    line.options.set(name, value);
+  }
+  for (const Option& option : kExecution.options) given.emplace(option.name, option.default_value);
+  line.data = given["data"];
+  line.out = given["out"];
+  line.variant = given["variant"];
+  line.preflight = given["preflight"] != "false";
+  line.patience = parse_number(given["patience"], "--patience");
+  REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);
+  const int64_t threads = parse_integer(given["threads"], "--threads");
+  REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
+  REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
+  line.threads = static_cast<int>(threads);
+  line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
+  REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}", given["checkpoint-every"]);
+  const std::vector<std::string> actions = {"refuse", "go-on", "begin-anew"};  // in the order of IfChanged
+  const auto action = std::ranges::find(actions, given["if-changed"]);
+  if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);
+  line.checkpoints.if_changed = static_cast<IfChanged>(action - actions.begin());
+  return line;
+}
+
+std::string answer_queries(const CommandLine& line) {
+  const auto settings = [&] { return check_options(line.options, line.data, /*is_only_named=*/true); };
+  std::string text;
+  for (const std::string& query : line.queries) {
+    if (query == "help" || query == "help-all") text += help_text(query == "help-all");
+    if (query == "version") text += fmt::format("skewbench {}\n", kVersion);
+    if (query == "list") text += list_text();
+    if (query == "show-case") text += settings().case_string + "\n";
+    if (query == "show-config") text += config_text(settings());
+    if (query == "show-configs") text += configs_text(std::cin);
+  }
+  return text;
+}
+
+}  // namespace skewbench::train

@@ -1,0 +1,25 @@
+// Parses the driver's command line, and answers --help, --list and the other options that print instead of training.
+#pragma once
+
+#include "bench/train/results/checkpoint.h"
+#include "bench/train/settings/options.h"
+
+namespace skewbench::train {
+
+struct CommandLine {
+  Options options;  ///< the case, which check_options() validates
+  std::string data, out, variant;
+  double patience = 0;
+  int threads = 1;
+  bool preflight = false;
+  CheckpointRules checkpoints;
+  std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
+};
+
+/// Takes the arguments after the program name. Throws for unknown, repeated and incomplete options.
+CommandLine parse_command_line(const std::vector<std::string>& words);
+
+/// Returns the text to print. --show-configs reads the standard input.
+std::string answer_queries(const CommandLine& line);
+
+}  // namespace skewbench::train
