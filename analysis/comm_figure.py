@@ -1,9 +1,9 @@
-"""Draws time and bandwidth against message size, a panel for each topology and a line for each way, from a result of comm_bench:
+"""Plots time and bandwidth against message size from a comm_bench result file.
 
     build/venv/bin/python -m analysis.comm_figure results/runs/comm.h5
 
-A figure holds one operation with one number of workers and ranks, beside the result: comm_gossip.svg and .png. What was
-measured with one size is in none.
+Each figure shows one operation, worker count and rank count, with a panel per topology and a line per transport. Figures are written
+next to the result file, as comm_gossip.svg and .png. Cases measured at only one size are omitted.
 """
 
 import argparse
@@ -32,13 +32,13 @@ def main(arguments=None):
 
 
 def draw(result, stem):
-    """Writes STEM_OPERATION.svg and .png, with whatever else tells the figures apart in their names; returns the SVGs."""
+    """Writes STEM_OPERATION.svg and .png and returns the SVG paths. Other axes that vary are added to the names."""
     rows = [row for row in result.rows if row["verdict"] == "PASSED"]
-    ways = list(dict.fromkeys(row["way"] for row in rows))
-    looks = dict(zip(ways, looks_of(["the grey of a reference", *ways])[1:]))
+    transports = list(dict.fromkeys(row["transport"] for row in rows))
+    looks = dict(zip(transports, looks_of(["the grey of a reference", *transports])[1:]))
     lines = {}
     for row in rows:
-        lines.setdefault(tuple(row[axis] for axis in (*APART, "topology", "way")), []).append(row)
+        lines.setdefault(tuple(row[axis] for axis in (*APART, "topology", "transport")), []).append(row)
     figures = {}
     for which, line in lines.items():
         if len(line) > 1:
@@ -59,14 +59,14 @@ def draw(result, stem):
 
 
 def _figure(rows, looks):
-    """Above time, below bandwidth, a column for each topology."""
+    """Plots time in the top row and bandwidth in the bottom row, with a column per topology."""
     topologies = list(dict.fromkeys(row["topology"] for row in rows))
     figure, axes, columns = panels(2 * len(topologies), "message", columns=len(topologies), width=2.5, height=2, sharey="row")
     for column, topology in enumerate(topologies):
         above, below = axes[column], axes[column + columns]
         ends = []
-        for way, look in looks.items():
-            line = sorted((row for row in rows if (row["topology"], row["way"]) == (topology, way)), key=lambda row: row["bytes"])
+        for transport, look in looks.items():
+            line = sorted((row for row in rows if (row["topology"], row["transport"]) == (topology, transport)), key=lambda row: row["bytes"])
             if not line:
                 continue
             x = [row["bytes"] for row in line]
@@ -74,7 +74,7 @@ def _figure(rows, looks):
                                alpha=0.2, linewidth=0)
             above.plot(x, [1e6 * row["t_p50_s"] for row in line], **look)
             below.plot(x, [row["bandwidth"] / 1e9 for row in line], **look)
-            ends.append((x[-1], line[-1]["bandwidth"] / 1e9, way, look))
+            ends.append((x[-1], line[-1]["bandwidth"] / 1e9, transport, look))
         limits = {row["bytes"]: row["bandwidth"] / row["limit_share"] / 1e9
                   for row in rows if row["topology"] == topology and row["limit_share"] > 0}
         if limits:
@@ -90,9 +90,9 @@ def _figure(rows, looks):
     axes[0].yaxis.set_minor_locator(ticker.NullLocator())
     axes[columns].set_ylim(0, None)
     name_lines(axes[-1], ends)
-    axes[0].set_ylabel("a round's time (us)")
+    axes[0].set_ylabel("time per round (us)")
     axes[columns].set_ylabel("bandwidth at the\nbusiest worker (GB/s)")
-    loose = " (more ranks than cores: no timings)" if any(row["oversubscribed"] for row in rows) else ""
+    loose = " (more ranks than cores: unreliable times)" if any(row["oversubscribed"] for row in rows) else ""
     figure.suptitle(", ".join(f"{axis} {rows[0][axis]}" for axis in APART) + loose, x=0, y=1.11, ha="left")
     return figure
 

@@ -1,4 +1,4 @@
-"""Reads a result of comm_bench (results/schema.md): what holds for all rows, and a row a case."""
+"""Reads a comm_bench result file (results/schema.md): global attributes and one row per case."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -7,7 +7,7 @@ import h5py
 
 from analysis.results_file import UnreadableResult
 
-AXES = ("topology", "workers", "ranks", "operation", "way", "memory", "bytes")  # what a sweep varies
+AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 NUMBERS = ("t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share")
 
 
@@ -23,7 +23,7 @@ class CommResult:
 
 
 def read(path):
-    """Raises UnreadableResult, a sentence."""
+    """Returns a CommResult, or raises UnreadableResult."""
     path = Path(path)
     try:
         with h5py.File(path, "r") as file:
@@ -32,13 +32,15 @@ def read(path):
             columns = {name: (data.asstr()[:] if h5py.check_string_dtype(data.dtype) else data[:]).tolist() for name, data in group.items()}
     except (OSError, KeyError, ValueError) as error:
         raise UnreadableResult(f"{path} cannot be read as a result of comm_bench: {error}") from None
+    if "way" in columns:  # the column's name in older files
+        columns["transport"] = columns.pop("way")
     if missing := sorted({"case", "verdict", "oversubscribed", *AXES, *NUMBERS} - set(columns)):
-        raise UnreadableResult(f"{path} is no result of comm_bench: its rows have no {', '.join(missing)}")
+        raise UnreadableResult(f"{path} is not a result of comm_bench: its rows have no {', '.join(missing)}")
     return CommResult(path, facts, [dict(zip(columns, values)) for values in zip(*columns.values())])
 
 
 def time_text(seconds):
-    """Three digits: 4.04 ms."""
+    """Formats a time with three digits: 4.04 ms."""
     for unit, size in (("s", 1), ("ms", 1e-3), ("us", 1e-6)):
         if seconds >= 0.9995 * size:
             break

@@ -1,4 +1,4 @@
-"""Results of comm_bench: their comparison against intervals made by hand, and their figure."""
+"""Tests reading, comparing and plotting comm_bench results."""
 
 import tempfile
 import unittest
@@ -12,8 +12,8 @@ from analysis.results_file import UnreadableResult
 
 
 def row(time=1e-3, spread=0.01, **given):
-    """A median with an interval of +- spread."""
-    found = {"topology": "ring", "workers": 16, "ranks": 2, "operation": "gossip", "way": "shared", "memory": "host", "bytes": 10**6,
+    """Returns a row whose median has an interval of +- spread."""
+    found = {"topology": "ring", "workers": 16, "ranks": 2, "operation": "gossip", "transport": "shared", "memory": "host", "bytes": 10**6,
              "verdict": "PASSED", "reason": "", "t_p50_s": time, "t_low_s": time * (1 - spread), "t_high_s": time * (1 + spread),
              "oversubscribed": 0, "limit_share": 0.5, **given}
     found.setdefault("bandwidth", 2.0 * found["bytes"] / time)
@@ -61,23 +61,28 @@ class CommResultsTest(unittest.TestCase):
         self.assertIn("B is 1 FASTER, 1 SLOWER, 1 SAME, 1 INCORRECT", text)
         self.assertLessEqual(max(map(len, text.splitlines())), 80)
 
-    def test_environments_stand_above(self):
+    def test_differing_environments_are_listed(self):
         text = self.compare([row()], [row()], latency_s="2.0e-06", mpi="MPICH 4")
         self.assertRegex(text, r"latency_s\n  A  1e-06\n  B  2e-06\nmpi\n  A  -\n  B  MPICH 4\n")
         self.assertNotIn("bandwidth_limit", text)
         self.assertRegex(self.compare([row()], [row(5e-4, oversubscribed=1)]), r"1.00 ms +500 us\* .* UNCLEAR\n")
         self.assertIn("no case is in both files", self.compare([row()], [row(workers=3)]))
 
-    def test_refuses_what_is_no_result(self):
+    def test_rejects_other_files(self):
         for content in (b"", b"text"):
             (self.folder / "x.h5").write_bytes(content)
             self.assertRaises(UnreadableResult, comm_results.read, self.folder / "x.h5")
-        lacking = [{name: value for name, value in row().items() if name != "way"}]
-        self.assertRaisesRegex(UnreadableResult, "its rows have no way", comm_results.read, write(self.folder / "x.h5", lacking))
+        lacking = [{name: value for name, value in row().items() if name != "transport"}]
+        self.assertRaisesRegex(UnreadableResult, "its rows have no transport", comm_results.read, write(self.folder / "x.h5", lacking))
+
+    def test_reads_the_old_name_of_the_transport_column(self):
+        old = row()
+        old["way"] = old.pop("transport")
+        self.assertEqual(comm_results.read(write(self.folder / "x.h5", [old])).rows, [row()])
 
     def test_a_figure_for_each_operation(self):
-        rows = [row(1e-6 + size / speed, bytes=size, way=way, operation=operation)
-                for size in 4 ** np.arange(1, 14, 4) for way, speed in (("shared", 8e9), ("collective", 4e9))
+        rows = [row(1e-6 + size / speed, bytes=size, transport=transport, operation=operation)
+                for size in 4 ** np.arange(1, 14, 4) for transport, speed in (("shared", 8e9), ("collective", 4e9))
                 for operation in ("gossip", "exchange")]
         rows.append(row(operation="relay_sum"))
         result = comm_results.read(write(self.folder / "comm.h5", rows))

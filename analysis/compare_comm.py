@@ -1,12 +1,11 @@
 """Compares two results of comm_bench row by row: make compare-comm A=FILE.h5 B=FILE.h5
 
-Both medians have an interval that holds them with 95 % (t_low_s to t_high_s). B / A is from B's lower end over A's upper end to B's upper
-end over A's lower end:
-    SAME      all of it is within 5 % of 1
-    FASTER    all of it is below 1: B takes less time
-    SLOWER    all of it is above 1
-    UNCLEAR   it holds 1 and reaches further: measure again, longer; or there were more ranks than cores, whose times are no timings
-An interval knows how much the rounds of one run vary, not what the next run would say.
+Each median has a 95 % confidence interval (t_low_s to t_high_s). The interval of B / A runs from B low / A high to B high / A low:
+    SAME      it is entirely within 5 % of 1
+    FASTER    it is entirely below 1, so B takes less time
+    SLOWER    it is entirely above 1
+    UNCLEAR   it contains 1 and is wider (measure for longer), or there were more ranks than cores
+The intervals reflect variation within a run, not between runs.
 """
 
 import argparse
@@ -36,7 +35,7 @@ def main(arguments=None):
 
 
 def ratio_of(a, b):
-    """Lower and upper end of the time of row b over that of row a."""
+    """Returns the lower and upper bound of b's time divided by a's."""
     return b["t_low_s"] / a["t_high_s"], b["t_high_s"] / a["t_low_s"]
 
 
@@ -47,7 +46,7 @@ def word_for(low, high):
 
 
 def comparison(a, b):
-    """Environments, table and count as text of 80 columns."""
+    """Returns the differing attributes, the table and a tally as 80-column text."""
     of_b = {row["case"]: row for row in b.rows}
     pairs = [(row, of_b[row["case"]]) for row in a.rows if row["case"] in of_b]
     both = comm_results.CommResult(None, {}, [row for row, _ in pairs])
@@ -66,7 +65,7 @@ def comparison(a, b):
         rows.append(["/".join(axis_text(axis, left) for axis in axes), *shown])  # one column, so that verdicts fit beside it
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
     if any(row["oversubscribed"] for pair in pairs for row in pair):
-        notes.append("*: more ranks than cores: no timing, so the row is UNCLEAR")
+        notes.append("*: more ranks than cores, so the row is UNCLEAR")
     alone = [len(one.rows) - len(pairs) for one in (a, b)]
     if any(alone):
         notes.append(f"cases in one file only: {alone[0]} in A, {alone[1]} in B")
@@ -85,7 +84,7 @@ def time(row):
 
 
 def differences(a, b):
-    """The files, and two lines for each fact that differs."""
+    """Returns lines that name both files and every attribute that differs."""
     lines = [f"A  {a.path}", f"B  {b.path}"]
     for name in sorted({*a.facts, *b.facts}):
         values = [one.facts.get(name, "-") for one in (a, b)]

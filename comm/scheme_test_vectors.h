@@ -22,7 +22,7 @@ std::vector<T> random_vector(int worker, int64_t step, int64_t count) {
   return values;
 }
 
-/// Of all workers, in worker order.
+/// Returns one vector per worker.
 template <class T>
 std::vector<std::vector<T>> random_vectors(int workers, int64_t step, int64_t count) {
   std::vector<std::vector<T>> all;
@@ -30,32 +30,40 @@ std::vector<std::vector<T>> random_vectors(int workers, int64_t step, int64_t co
   return all;
 }
 
+/// Adapts one vector per worker to exchange::VectorOf.
+template <class Vectors>
+auto by_worker(Vectors& vectors) {
+  return [&vectors](int i) { return vectors[static_cast<std::size_t>(i)].data(); };
+}
+
+/// Compares the local workers' vectors with the reference, bit for bit.
+template <class T>
+void expect_local_bits(const exchange::Placement& placement, const std::vector<std::vector<T>>& got,
+                       const std::vector<std::vector<T>>& want, const std::string& what) {
+  for (int i = placement.first(); i < placement.last(); ++i) {
+    const Comparison same = compare_bits(std::span<const T>(got[i]), std::span<const T>(want[i]));
+    ASSERT_TRUE(same.ok) << what << " worker " << i << ": " << same.summary;
+  }
+}
+
 /// The vectors of this rank's workers on a device.
 class DeviceVectors {
  public:
   DeviceVectors(Memory memory, const exchange::Placement& placement, int64_t count)
-      : memory_(memory), first_(placement.first()), count_(count) {
+      : memory_(memory), placement_(placement), count_(count) {
     for (int i = 0; i < placement.local(); ++i) vectors_.emplace_back(memory, count);
   }
-  float* of(int worker) { return vectors_[static_cast<std::size_t>(worker - first_)].data(); }
+  float* of(int worker) { return vectors_[static_cast<std::size_t>(worker - placement_.first())].data(); }
   void set(int worker, const std::vector<float>& values) { memory_.upload(of(worker), values.data(), 4 * count_); }
-  std::vector<float> get(int worker) {
-    std::vector<float> values(static_cast<std::size_t>(count_));
-    memory_.download(values.data(), of(worker), 4 * count_);
-    return values;
-  }
-  /// Bits of every local worker against those of all workers in one process.
   void expect(const std::vector<std::vector<float>>& want, const std::string& what) {
-    for (int i = first_; i < first_ + static_cast<int>(std::ssize(vectors_)); ++i) {
-      const std::vector<float> got = get(i);
-      const Comparison same = compare_bits(std::span<const float>(got), std::span<const float>(want[static_cast<std::size_t>(i)]));
-      ASSERT_TRUE(same.ok) << what << " worker " << i << ": " << same.summary;
-    }
+    std::vector got(want.size(), std::vector<float>(static_cast<std::size_t>(count_)));
+    for (int i = placement_.first(); i < placement_.last(); ++i) memory_.download(got[i].data(), of(i), 4 * count_);
+    expect_local_bits(placement_, got, want, what);
   }
 
  private:
   Memory memory_;
-  int first_;
+  exchange::Placement placement_;
   int64_t count_;
   std::vector<Buffer<float>> vectors_;
 };

@@ -1,4 +1,4 @@
-"""Starts build/bin/comm_bench under the MPI launcher that fits it: python -m jobs.bench_comm [--build build] [-np N] OPTIONS"""
+"""Starts build/bin/comm_bench under the matching MPI launcher: python -m jobs.bench_comm [--build build] [-np N] OPTIONS"""
 
 import argparse
 import sys

@@ -1,39 +1,91 @@
-#include "bench/comm/baseline.h"
-
+// Straightforward MPI implementations that the transports are compared with. They use the same compiler flags as everything else.
 #include <algorithm>
 #include <cmath>
+
+#include "bench/comm/limits.h"
+#include "bench/comm/operation.h"
 
 namespace skewbench::bench_comm {
 namespace {
 
-const topology::Graph& only_graph(const topology::Topology& topology) {
-  REQUIRE(topology.graphs.size() == 1, "the baseline averages over one graph, but {} has {}", topology.name, topology.graphs.size());
-  return topology.graphs[0];
-}
+/// Packs one vector per directed edge, sends all with one MPI_Neighbor_alltoallv, and sums in a loop per worker.
+class BaselineGossip : public WeightedOperation {
+ public:
+  explicit BaselineGossip(CaseFixture& fixture)
+      : WeightedOperation(fixture, fixture.topology), weights_(fixture.topology.mixing(0)),
+        messages_(fixture.exchange.communicator(), fixture.placement, fixture.topology.graph(0), fixture.count,
+                  NeighbourAlltoallv::Edges::all) {
+    for (const auto& [from, to] : fixture.topology.graph(0).edges())
+      if (fixture.placement.hosts(from))
+        (fixture.placement.hosts(to) ? local_edges_ : remote_edges_).push_back(&fixture.meter.ledger.on(from, to));
+  }
+  void run(int64_t, int slot) override {
+    const exchange::VectorOf<float> source = fixture_.sources(slot), destination = fixture_.results(slot);
+    const int64_t count = fixture_.count;
+    for (std::size_t k = 0; k < messages_.outgoing().size(); ++k)
+      std::copy_n(source(messages_.outgoing()[k].from), count, messages_.message(k));
+    messages_.round();
+    for (int worker = fixture_.placement.first(); worker < fixture_.placement.last(); ++worker) {
+      const topology::MixingRow& row = weights_.rows[static_cast<std::size_t>(worker)];
+      float* __restrict sum = destination(worker);
+      for (std::size_t k = 0; k < row.worker.size(); ++k) {
+        const float* __restrict x = row.worker[k] == worker ? source(worker) : messages_.received(row.worker[k], worker);
+        const float weight = static_cast<float>(row.weight[k]);
+        if (k == 0)
+          for (int64_t i = 0; i < count; ++i) sum[i] = weight * x[i];
+        else
+          for (int64_t i = 0; i < count; ++i) sum[i] = std::fma(weight, x[i], sum[i]);
+      }
+    }
+    for (exchange::EdgeBytes* edge : local_edges_) edge->payload += fixture_.config.bytes;
+    for (exchange::EdgeBytes* edge : remote_edges_) edge->payload += fixture_.config.bytes, edge->wire += fixture_.config.bytes;
+  }
+
+ private:
+  const topology::MixingMatrix& weights_;
+  NeighbourAlltoallv messages_;
+  std::vector<exchange::EdgeBytes*> local_edges_, remote_edges_;
+};
+
+/// A bare MPI_Neighbor_alltoallv between ranks, without packing: the baseline for the latency of an exchange.
+class AlltoallvOperation : public Operation {
+ public:
+  explicit AlltoallvOperation(CaseFixture& fixture) : fixture_(fixture) {
+    for (int slot = 0; slot < fixture.slots; ++slot)
+      calls_.push_back(std::make_unique<NeighbourAlltoallv>(fixture.exchange.communicator(), fixture.placement, fixture.topology.graph(0),
+                                                            fixture.count));
+  }
+  void prepare(int64_t round, int slot) override {
+    NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
+    for (std::size_t k = 0; k < call.outgoing().size(); ++k)
+      std::copy_n(fixture_.input(call.outgoing()[k].from, round), fixture_.count, call.message(k));
+  }
+  void run(int64_t, int slot) override { calls_[static_cast<std::size_t>(slot)]->round(); }
+  std::string check(int64_t round, int slot) override {
+    const NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
+    for (const auto& [from, to] : call.outgoing()) {
+      exchange::EdgeBytes& bytes = fixture_.meter.ledger.on(from, to);
+      bytes.payload += fixture_.config.bytes, bytes.wire += fixture_.config.bytes;
+    }
+    for (const auto& [from, to] : fixture_.topology.graph(0).edges()) {
+      if (fixture_.placement.hosts(from) || !fixture_.placement.hosts(to)) continue;
+      const std::string wrong = fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.count);
+      if (!wrong.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, wrong);
+    }
+    return "";
+  }
+  bool writes_every_vector() const override { return false; }
+
+ private:
+  CaseFixture& fixture_;
+  std::vector<std::unique_ptr<NeighbourAlltoallv>> calls_;  // [slot]
+};
 
 }  // namespace
 
-Baseline::Baseline(const exchange::Communicator& communicator, const exchange::Placement& placement, const topology::Topology& topology,
-                   int64_t count)
-    : placement_(placement), weights_(topology.mixing(0)), count_(count),
-      messages_(communicator, placement, only_graph(topology), count, NeighbourAlltoallv::Edges::all) {}
-
-void Baseline::round(const exchange::VectorOf<const float>& source, const exchange::VectorOf<float>& destination) {
-  for (std::size_t k = 0; k < messages_.outgoing().size(); ++k)
-    std::copy_n(source(messages_.outgoing()[k].from), count_, messages_.message(k));
-  messages_.round();
-  for (int worker = placement_.first(); worker < placement_.last(); ++worker) {
-    const topology::MixingRow& row = weights_.rows[static_cast<std::size_t>(worker)];
-    float* __restrict sum = destination(worker);
-    for (std::size_t k = 0; k < row.worker.size(); ++k) {
-      const float* __restrict x = row.worker[k] == worker ? source(worker) : messages_.received(row.worker[k], worker);
-      const float weight = static_cast<float>(row.weight[k]);
-      if (k == 0)
-        for (int64_t i = 0; i < count_; ++i) sum[i] = weight * x[i];
-      else
-        for (int64_t i = 0; i < count_; ++i) sum[i] = std::fma(weight, x[i], sum[i]);
-    }
-  }
+std::unique_ptr<Operation> make_baseline(CaseFixture& fixture) {
+  if (fixture.config.operation == "exchange") return std::make_unique<AlltoallvOperation>(fixture);
+  return std::make_unique<BaselineGossip>(fixture);
 }
 
 }  // namespace skewbench::bench_comm

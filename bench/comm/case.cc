@@ -1,10 +1,11 @@
 #include "bench/comm/case.h"
 
-#include <fmt/ranges.h>
-
 #include <algorithm>
 #include <cmath>
+#include <fstream>
+#include <set>
 
+#include "bench/comm/limits.h"
 #include "bench/comm/operation.h"
 #include "comm/exchange/placement.h"
 #include "kernels/base/error.h"
@@ -15,13 +16,13 @@ namespace skewbench::bench_comm {
 namespace {
 
 int64_t parse_bytes(const std::string& text) {
-  const double typed = parse_quantity(text, "a vector's size", kSizes), bytes = std::round(typed);  // 4.1 * 1e9 is no whole double
+  const double typed = parse_quantity(text, "a vector's size", kSizes), bytes = std::round(typed);  // 4.1 * 1e9 is inexact
   REQUIRE(bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
-          "a vector has whole numbers of 4 B and one at least, so it cannot have {}", text);
+          "a vector's size must be a positive multiple of 4 B, not {}", text);
   return static_cast<int64_t>(bytes);
 }
 
-/// In the largest unit of which it is a multiple.
+/// Formats a size in the largest unit that divides it.
 std::string exact_size(int64_t bytes) {
   const Unit* unit = std::end(kSizes) - 1;
   while (bytes % static_cast<int64_t>(unit->size) != 0) --unit;
@@ -29,14 +30,41 @@ std::string exact_size(int64_t bytes) {
 }
 
 int parse_count(const std::string& text, char letter, const std::string& name) {
-  REQUIRE(text.size() > 1 && text[0] == letter, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/WAY/OPERATION/SIZE, not {}", name);
+  REQUIRE(text.size() > 1 && text[0] == letter, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
   return static_cast<int>(std::clamp<int64_t>(parse_integer(text.substr(1), name), 0, 1 << 30));
+}
+
+/// Bytes of available memory, within a container's limit.
+double available_memory() {
+  double bytes = INFINITY, value = 0;
+  std::ifstream meminfo("/proc/meminfo");
+  for (std::string word; meminfo >> word;)
+    if (word == "MemAvailable:" && meminfo >> value) bytes = 1024 * value;
+  for (const char* limit : {"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"})
+    if (std::ifstream(limit) >> value) bytes = std::min(bytes, value);
+  return bytes;
+}
+
+/// A lower bound on the number of vectors that this rank keeps in host memory.
+int64_t least_host_vectors(const Case& each, const exchange::Placement& placement, const topology::Graph& graph) {
+  const bool has_codec = split_argument(each.operation).has_argument;
+  int64_t vectors = 1 + (has_codec ? 2 * each.workers : 0);  // the input sequence; a codec's reference
+  if (each.memory == "device") return vectors;
+  vectors += (each.operation == "exchange" || each.operation == "all_reduce" ? 1 : 2) * placement.local();  // sources, results
+  std::set<int> remote_senders;
+  for (const auto& [from, to] : graph.edges()) {
+    if (!placement.hosts(to)) continue;
+    if (each.operation == "relay_sum" || (each.is_baseline() && each.operation == "gossip")) vectors += 2;
+    else if (!placement.hosts(from)) remote_senders.insert(from);
+  }
+  const bool copies_vectors = each.transport != "auto" && each.transport != "shared" && !has_codec && each.operation != "all_reduce";
+  return vectors + (copies_vectors ? std::ssize(remote_senders) : 0);
 }
 
 }  // namespace
 
-std::string Case::place() const { return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, way); }
-std::string Case::what() const { return fmt::format("{}/{}", operation, exact_size(bytes)); }
+std::string Case::heading() const { return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, transport); }
+std::string Case::label() const { return fmt::format("{}/{}", operation, exact_size(bytes)); }
 
 topology::Topology Case::make_topology() const {
   const std::size_t at = topology.rfind('@');
@@ -45,11 +73,11 @@ topology::Topology Case::make_topology() const {
 }
 
 Case parse_case(const std::string& name) {
-  std::string parts[7];  // from the end, as a topology may be a path
+  std::string parts[7];  // parsed from the end, because a topology may be a path
   std::size_t end = name.size();
   for (int k = 6; k > 0; --k) {
     const std::size_t slash = end == 0 ? std::string::npos : name.rfind('/', end - 1);
-    REQUIRE(slash != std::string::npos, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/WAY/OPERATION/SIZE, not {}", name);
+    REQUIRE(slash != std::string::npos, "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
     parts[k] = name.substr(slash + 1, end - slash - 1);
     end = slash;
   }
@@ -64,29 +92,48 @@ std::vector<Case> cases_of(const Axes& axes) {
     for (const int ranks : axes.ranks)
       for (const std::string& memory : axes.memory)
         for (const std::string& topology : axes.topologies)
-          for (const std::string& way : axes.ways)
+          for (const std::string& transport : axes.transports)
             for (const std::string& operation : axes.operations)
               for (const std::string& size : axes.sizes) {
                 const Case each{
-                    operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, way, operation, parse_bytes(size)};
+                    operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, transport, operation, parse_bytes(size)};
                 if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
               }
-  std::stable_partition(cases.begin(), cases.end(),
-                        [](const Case& each) { return each.operation != "all_reduce"; });  // rows of one place stand together
+  // Keep the rows of one heading together.
+  std::stable_partition(cases.begin(), cases.end(), [](const Case& each) { return each.operation != "all_reduce"; });
   return cases;
 }
 
 void require_possible(const Case& each, int launched) {
-  REQUIRE(each.ranks >= 1 && each.ranks <= launched, "{} ranks are asked for, and {} were started", each.ranks, launched);
+  REQUIRE(each.ranks >= 1 && each.ranks <= launched, "the case needs {} ranks, but {} were started", each.ranks, launched);
   exchange::Placement(each.workers, each.ranks, 0);
   if (each.memory != "host" && each.memory != "device") fail_unknown("memory", each.memory, {"host", "device"});
   const std::string no_device = each.memory == "device" ? device::why_unusable() : "";
-  REQUIRE(no_device.empty(), "no vectors in a device's memory: {}", no_device);
-  const std::vector<std::string> ways = each.memory == "host" ? std::vector<std::string>{"auto", "shared", "mpi", "neighbours", "baseline"}
-                                                              : std::vector<std::string>{"auto", "mpi", "staged", "nccl"};
-  REQUIRE(std::ranges::find(ways, each.way) != ways.end(), "vectors in a {}'s memory travel by one of the ways {}, not by {}", each.memory,
-          fmt::join(ways, ", "), each.way);
-  require_fit(each, each.make_topology());
+  REQUIRE(no_device.empty(), "cannot use device memory: {}", no_device);
+  if (each.is_baseline()) REQUIRE(each.memory == "host", "the baseline needs vectors on the host");
+  else exchange::require_transport(each.transport, each.memory == "device");
+  require_compatible(each, each.make_topology());
+}
+
+std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory) {
+  using Edges = NeighbourAlltoallv::Edges;
+  const exchange::Placement placement(each.workers, communicator.size(), communicator.rank());
+  const topology::Graph graph = each.make_topology().graph(0);
+  const exchange::Communicator host(communicator.handle(), exchange::Ranks::of_this_host);
+  double needed = static_cast<double>(least_host_vectors(each, placement, graph)) * static_cast<double>(each.bytes);
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
+  try {
+    exchange::agree(communicator, [&] {
+      if (each.is_baseline())
+        NeighbourAlltoallv::require_sizes(placement, graph, each.count(), each.operation == "exchange" ? Edges::between_ranks : Edges::all);
+      const double available = available_memory();
+      REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available", quantity_text(needed, kSizes),
+              quantity_text(available, kSizes));
+    });
+  } catch (const Error& limit) {
+    return limit.what();
+  }
+  return each.is_baseline() ? "" : exchange::why_unavailable(communicator, memory, each.transport);
 }
 
 }  // namespace skewbench::bench_comm

@@ -1,41 +1,49 @@
-// What a row measures, and the string that says it: ring/n16/r2/host/auto/gossip/1MB.
+// A benchmark case, its name (ring/n16/r2/host/auto/gossip/1MB), and the checks whether it can run.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "comm/exchange/transport.h"
 #include "comm/topology/topology.h"
 
 namespace skewbench::bench_comm {
 
+/// Accepted in place of a transport. Selects the implementations of baseline.cc.
+inline constexpr const char* kBaseline = "baseline";
+
 struct Case {
-  std::string topology = "ring";  ///< as `train` names it; another rule of weights follows an @: ring@lazy
+  std::string topology = "ring";  ///< as in `train`, optionally with mixing weights: ring@lazy
   int workers = 16, ranks = 1;
   std::string memory = "host";       ///< or device
-  std::string way = "auto";          ///< how vectors travel; baseline: as one writes it at first (baseline.h)
-  std::string operation = "gossip";  ///< as list_operations() has them
-  int64_t bytes = 1'000'000;         ///< of a worker's vector
+  std::string transport = "auto";    ///< from exchange::list_transports(), or kBaseline
+  std::string operation = "gossip";  ///< from list_operations()
+  int64_t bytes = 1'000'000;         ///< size of a worker's vector
 
-  std::string place() const;  ///< all but operation and size
-  std::string what() const;   ///< these two
-  std::string name() const { return place() + "/" + what(); }
+  std::string heading() const;  ///< the name without operation and size
+  std::string label() const;    ///< operation and size
+  std::string name() const { return heading() + "/" + label(); }
+  bool is_baseline() const { return transport == kBaseline; }
   int64_t count() const { return bytes / 4; }
   topology::Topology make_topology() const;
 };
 
-/// The case of that name. Refuses what is not written like one.
+/// Parses a case name. Throws if it is malformed.
 Case parse_case(const std::string& name);
 
-/// Every combination, sizes innermost. An all-reduce knows no topology, so it stands under `complete`, once.
+/// cases_of() returns every combination, with sizes innermost. all_reduce has no topology and appears once, under `complete`.
 struct Axes {
   std::vector<std::string> topologies = {"ring"};
   std::vector<int> workers = {16}, ranks = {1};
-  std::vector<std::string> memory = {"host"}, ways = {"auto"}, operations = {"gossip"}, sizes = {"1MB"};
+  std::vector<std::string> memory = {"host"}, transports = {"auto"}, operations = {"gossip"}, sizes = {"1MB"};
 };
 std::vector<Case> cases_of(const Axes& axes);
 
-/// Throws why that case cannot be, in a sentence, as far as it can be said without asking other ranks.
+/// Throws if the case is invalid with `launched` ranks. Does not communicate.
 void require_possible(const Case& each, int launched);
+
+/// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string. Allocates no vectors.
+std::string exceeded_limit(const Case& each, const exchange::Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::bench_comm

@@ -1,11 +1,11 @@
-// build/bin/comm_bench: what a round of decentralized learning's communication costs here. `make bench-comm` starts it on all cores.
+// build/bin/comm_bench times the communication rounds of decentralized learning. `make bench-comm` starts it on all cores.
 //
 //   mpirun -np R comm_bench                                        a summary of this machine
 //   mpirun -np R comm_bench --topologies ring,star --sizes 4B,1MB  every combination of the axes that are named
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
-// A case may use fewer ranks than were started; the others sleep. Every round's result is checked, outside of the timed part. A wrong
-// one shows no time, and every rank ends with 1. What is measured and how: README.md.
+// Ranks that a case does not use sleep. Every round is verified outside the timed region. An incorrect row shows no time and makes every
+// rank exit with 1. README.md describes the measurements.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -14,10 +14,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <map>
 #include <optional>
 
-#include "bench/comm/environment.h"
+#include "bench/comm/limits.h"
 #include "bench/comm/measure.h"
+#include "bench/harness/environment.h"
 #include "comm/codec/codecs.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/version.h"
@@ -31,42 +33,49 @@ struct CommandLine {
   std::vector<std::string> cases;
   std::string out;
   double seconds = 0.5, patience = exchange::kPatience;
-  bool names_axes = false;
-  bool is_under_way = false;  ///< so far, what was wrong was so on every rank
+  bool has_axes = false;
+  bool has_started = false;  ///< until this is set, all ranks throw the same errors
 };
 
 void add_patience(CLI::App& app, double& patience) {
-  app.add_option("--patience", patience, "Seconds without progress on any rank after which the run ends; 0: no limit")
+  app.add_option("--patience", patience, "Abort after this many seconds without progress\non any rank; 0 disables the limit")
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
 }
 
 void add_options(CLI::App& app, CommandLine& line) {
   const auto axis = [&](const char* name, auto& values, const std::string& sentence) {
-    app.add_option(name, values, sentence)
+    return app.add_option(name, values, sentence)
         ->delimiter(',')
-        ->each([&](const std::string&) { line.names_axes = true; })
+        ->each([&](const std::string&) { line.has_axes = true; })
         ->default_str(fmt::format("{}", fmt::join(values, ",")));
   };
-  std::string operations;
-  for (const Named& each : list_operations()) operations += (operations.empty() ? "" : "; ") + each.name + ": " + each.sentence;
-  axis("--topologies", line.axes.topologies, "as build/bin/topology --list has them, with @RULE for other weights");
-  axis("--workers", line.axes.workers, "numbers of workers");
-  axis("--ranks", line.axes.ranks, "numbers of ranks, up to those that were started");
-  axis("--sizes", line.axes.sizes, "of a worker's vector of floats; 1MB is 10^6 bytes");
-  axis("--ways", line.axes.ways,
-       "how vectors travel: auto, shared, mpi, neighbours, baseline; in a device's memory auto, mpi, staged, nccl");
-  axis("--operations", line.axes.operations, operations);
-  axis("--memory", line.axes.memory, "host, device");
-  app.add_option("--case", line.cases, "a row's name: runs it again; may be given several times");
-  app.add_option("--seconds", line.seconds, "that the samples of a row take together, with inputs and checks")
+  axis("--topologies", line.axes.topologies, "Topologies, as in `topology --list`; append\n@RULE for other mixing weights");
+  axis("--workers", line.axes.workers, "Worker counts");
+  axis("--ranks", line.axes.ranks, "Rank counts, up to the number started");
+  axis("--sizes", line.axes.sizes, "Vector sizes per worker; 1MB is 10^6 bytes");
+  CLI::Option* const transports = axis("--transports", line.axes.transports, "Transports, listed below");
+  axis("--ways", line.axes.transports, "")->group("")->excludes(transports);  // the former name, hidden
+  transports->remove_excludes(app.get_option("--ways"));                      // keeps it out of the help
+  axis("--operations", line.axes.operations, "Operations, listed below");
+  axis("--memory", line.axes.memory, "Location of the vectors: host, device");
+  app.add_option("--case", line.cases, "Rerun a row by its name; may be repeated");
+  app.add_option("--seconds", line.seconds, "Time budget per row, including inputs and checks")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--out", line.out, "write OUT.jsonl, OUT.csv and OUT.h5");
+  app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
   add_patience(app, line.patience);
+
+  std::string footer = "Transports:\n";
+  const auto list = [&](const Named& each) { footer += fmt::format("  {:<12}{}\n", each.name, each.sentence); };
+  std::ranges::for_each(exchange::list_transports(), list);
+  list({kBaseline, "Plain MPI_Neighbor_alltoallv, for comparison (host only)"});
+  footer += "\nOperations:\n";
+  std::ranges::for_each(list_operations(), list);
+  app.footer(footer);
 }
 
-/// The watch over a rank starts before MPI does, and the other options are read after. What is wrong here is said there, once.
+/// Parses --patience early, because the watchdog starts before MPI. Errors are left to the full parse, which reports them once.
 double patience_of(int argc, char** argv) {
   double patience = exchange::kPatience;
   CLI::App app;
@@ -80,7 +89,7 @@ double patience_of(int argc, char** argv) {
   return patience;
 }
 
-/// A parameter of a codec has a comma before it, too: "gossip:qsgd:levels=3", "norm=two" are one name.
+/// Rejoins codec parameters that were split at their commas, such as "gossip:qsgd:levels=3" and "norm=two".
 void join_parameters(std::vector<std::string>& names) {
   std::vector<std::string> joined;
   for (const std::string& name : names) {
@@ -90,14 +99,14 @@ void join_parameters(std::vector<std::string>& names) {
   names = joined;
 }
 
-/// What says most about a machine in little time: sizes, then operations, then topologies, and fewer ranks.
+/// The default sweep, a short survey of sizes, operations, topologies and rank counts.
 std::vector<Case> standard_cases(int ranks) {
   std::vector<Axes> parts(6);
   parts[0].sizes = parts[2].sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
   parts[1].operations = {"exchange", "push_sum"};
   for (const codec::Description& codec : codec::list_codecs())
     if (codec.name != "none") parts[1].operations.push_back("gossip:" + codec.name);
-  parts[2].ways = {"baseline"};
+  parts[2].transports = {kBaseline};
   parts[3].topologies = {"binary_tree"}, parts[3].operations = {"gossip", "relay_sum"};
   parts[4].topologies = {"exponential", "complete"};
   parts[5].operations = {"all_reduce"};
@@ -110,8 +119,47 @@ std::vector<Case> standard_cases(int ranks) {
   return cases;
 }
 
-/// Rows of what cannot be, before anybody exchanges anything. Refuses ranks that see different things, and a list of which nothing can be.
-std::vector<Row> look_at(const std::vector<Case>& cases, const exchange::Communicator& communicator) {
+/// Measures the minimum one-way time of a message between the first and the last rank.
+double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds) {
+  PingPong link(communicator, 0, communicator.size() - 1, bytes);
+  double least = std::numeric_limits<double>::infinity();
+  for (int sample = 0; sample < 11; ++sample) {
+    MPI_CALL(MPI_Barrier(communicator.handle()));
+    const double start = MPI_Wtime();
+    for (int k = 0; k < rounds; ++k) link.round();
+    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
+  }
+  return least;
+}
+
+/// Collective. Returns the attributes of the result file (results/schema.md). Latency and bandwidth are NaN with a single rank.
+harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
+                          const std::string& argv) {
+  double latency = std::numeric_limits<double>::quiet_NaN(), bandwidth = latency;
+  if (communicator.size() > 1) {
+    constexpr int64_t kLong = 4'000'000;
+    latency = seconds_one_way(communicator, 4, 100);
+    bandwidth = static_cast<double>(kLong) / seconds_one_way(communicator, kLong, 1);
+  }
+  harness::Columns facts;
+  if (communicator.rank() == 0)
+    for (auto& [name, text] : harness::describe_environment(cores, argv)) facts.emplace_back(name, text);
+  facts.insert(facts.end(), {{"device", device}, {"latency_s", latency}, {"bandwidth_limit", bandwidth}});
+  return facts;
+}
+
+void print_heading(const harness::Columns& facts) {
+  std::map<std::string, harness::Value> known(facts.begin(), facts.end());
+  const auto text = [&](const char* name) { return std::get<std::string>(known.at(name)); };
+  fmt::print("# {}, {} cores; {}\n# ranks on {}; vectors on: {}\n", text("cpu"), text("cores"),
+             text("mpi").substr(0, text("mpi").find(',')), text("placement"), text("device"));
+  if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
+    fmt::print("# one-way latency {:.2f} us (4 B), bandwidth {:.1f} GB/s\n", 1e6 * latency,
+               1e-9 * std::get<double>(known.at("bandwidth_limit")));
+}
+
+/// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
+std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Communicator& communicator) {
   std::vector<Row> rows;
   uint64_t seen = 0;
   for (const Case& each : cases) {
@@ -125,19 +173,18 @@ std::vector<Row> look_at(const std::vector<Case>& cases, const exchange::Communi
       see(row.reason);
     }
   }
-  uint64_t range[2] = {seen, ~seen};
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, range, 2, MPI_UINT64_T, MPI_MAX, communicator.handle()));
-  REQUIRE(range[0] == ~range[1], "the ranks see different edges: is every edge list the same file for all of them?");
+  REQUIRE(exchange::is_same_on_all_ranks(communicator, seen),
+          "the ranks see different edges: is every edge list the same file for all of them?");
   REQUIRE(std::ranges::any_of(rows, [](const Row& row) { return row.verdict == "PASSED"; }), "{}", rows.at(0).reason);
   return rows;
 }
 
 /// Collective over all ranks. Those that a case does not need sleep until the others are done.
 void run_row(Row& row, const exchange::Communicator& all, const std::vector<std::string>& hosts, Memory memory, double seconds) {
-  const bool takes_part = all.rank() < row.what.ranks;
+  const bool takes_part = all.rank() < row.config.ranks;
   MPI_Comm some = MPI_COMM_NULL;
   MPI_CALL(MPI_Comm_split(all.handle(), takes_part ? 0 : 1, all.rank(), &some));
-  if (takes_part) row = measure(row.what, exchange::Communicator(some), hosts, memory, seconds);
+  if (takes_part) row = measure(row.config, exchange::Communicator(some), hosts, memory, seconds);
   MPI_CALL(MPI_Comm_free(&some));
   MPI_Request done = MPI_REQUEST_NULL;
   MPI_CALL(MPI_Ibarrier(all.handle(), &done));
@@ -147,21 +194,21 @@ void run_row(Row& row, const exchange::Communicator& all, const std::vector<std:
     if (!is_done) usleep(1000);
     return is_done != 0;
   };
-  exchange::wait_until(are_all_done, [] { return std::vector<exchange::Missing>(); });
+  exchange::wait_until(are_all_done, [] { return std::vector<exchange::PendingMessage>(); });
 }
 
-/// False if a row is wrong, on every rank.
+/// Returns false on every rank if any row neither passed nor was skipped.
 bool run(CommandLine& line, const exchange::Communicator& communicator, const std::string& argv) {
   join_parameters(line.axes.operations);
   std::vector<Case> cases;
   for (const std::string& name : line.cases) cases.push_back(parse_case(name));
-  if (line.names_axes)
+  if (line.has_axes)
     for (const Case& each : cases_of(line.axes)) cases.push_back(each);
   if (cases.empty()) cases = standard_cases(communicator.size());
-  std::vector<Row> rows = look_at(cases, communicator);
+  std::vector<Row> rows = plan_rows(cases, communicator);
 
   std::unique_ptr<device::Queue> queue;
-  if (std::ranges::any_of(rows, [](const Row& row) { return row.what.memory == "device" && row.verdict == "PASSED"; })) {
+  if (std::ranges::any_of(rows, [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
     device::select(exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank());
     queue = std::make_unique<device::Queue>();
   }
@@ -171,13 +218,13 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   exchange::agree(communicator, [&] {
     if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, facts);
   });
-  line.is_under_way = true;
+  line.has_started = true;
   if (communicator.rank() == 0) print_heading(facts);
   Table table;
   int is_wrong = 0;
   for (Row& row : rows) {
     if (row.verdict == "PASSED")
-      run_row(row, communicator, cores.hosts, row.what.memory == "device" ? Memory(*queue) : Memory(), line.seconds);
+      run_row(row, communicator, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(), line.seconds);
     is_wrong |= row.verdict != "PASSED" && row.verdict != "SKIPPED";
     if (communicator.rank() != 0) continue;
     table.print(row);
@@ -196,7 +243,7 @@ int main(int argc, char** argv) {
   H5dont_atexit();
   omp_set_num_threads(1);
   bench_comm::CommandLine line;
-  CLI::App app("What talking to neighbours costs: rounds of decentralized learning's communication, checked and timed", "comm_bench");
+  CLI::App app("Verifies and times the communication rounds of decentralized learning.", "comm_bench");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   try {
     const exchange::MpiSession session(&argc, &argv, bench_comm::patience_of(argc, argv));
@@ -205,11 +252,12 @@ int main(int argc, char** argv) {
     bench_comm::add_options(app, line);
     try {
       app.parse(argc, argv);
+      if (app.count("--ways") > 0 && communicator.rank() == 0) fmt::print(stderr, "comm_bench: --ways is now called --transports\n");
       return bench_comm::run(line, communicator, fmt::format("{}", fmt::join(argv, argv + argc, " "))) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
       return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();
     } catch (const std::exception& error) {
-      if (!line.is_under_way) {
+      if (!line.has_started) {
         if (communicator.rank() == 0) fmt::print(stderr, "comm_bench: {}\n", error.what());
         return 1;
       }

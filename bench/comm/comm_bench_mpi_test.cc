@@ -1,4 +1,4 @@
-// Every operation and way gives what its one-process reference gives, to the bit, in every round; and what does not is found.
+// Tests that every operation matches its reference on every transport, and that the benchmark detects wrong results.
 // ranks: 1 2 3 5 8 16
 #include "bench/comm/measure.h"
 
@@ -6,6 +6,7 @@
 
 #include <cmath>
 
+#include "bench/comm/limits.h"
 #include "comm/exchange/mpi_test_main.h"
 
 namespace skewbench::bench_comm {
@@ -13,36 +14,54 @@ namespace {
 
 const exchange::Communicator& all() { return *exchange::test_communicator(); }
 
-Row row_of(const std::string& topology, const std::string& way, const std::string& operation, int64_t bytes,
+Row row_of(const std::string& topology, const std::string& transport, const std::string& operation, int64_t bytes,
            const MakeOperation& make = make_operation) {
-  Case each{.topology = topology, .ranks = all().size(), .way = way, .operation = operation, .bytes = bytes};
+  Case each{.topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
   require_possible(each, all().size());
   return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(), 1e-6, make);
 }
 
 void expect_passed(const Row& row) {
-  EXPECT_EQ(row.verdict, "PASSED") << row.what.name() << ": " << row.reason;
+  EXPECT_EQ(row.verdict, "PASSED") << row.config.name() << ": " << row.reason;
   EXPECT_GT(row.seconds.minimum, 0);
-  EXPECT_GT(row.payload_bytes, 0) << row.what.name();
-  EXPECT_EQ(row.wire_bytes > 0, all().size() > 1) << row.what.name();
+  EXPECT_GT(row.payload_bytes, 0) << row.config.name();
+  EXPECT_EQ(row.wire_bytes > 0, all().size() > 1) << row.config.name();
 }
 
 constexpr int64_t kBytes = 4 * 2500;  // more than two periods of the inputs
 
-TEST(Operations, HaveTheBitsOfTheirReference) {
-  expect_passed(row_of("ring@lazy", "baseline", "gossip", kBytes));
-  if (all().size() > 1) expect_passed(row_of("ring", "baseline", "exchange", kBytes));
-  for (const char* way : {"shared", "mpi", "neighbours"}) {
-    expect_passed(row_of("ring", way, "gossip", kBytes));
-    for (const char* operation : {"exchange", "push_sum", "gossip:qsgd:levels=3"}) expect_passed(row_of("ring", way, operation, kBytes));
-    expect_passed(row_of("complete", way, "all_reduce", kBytes));
-    expect_passed(row_of("chain", way, "relay_sum", kBytes));
+TEST(Baseline, MatchesGossipOnStaticGraphs) {
+  for (const char* topology : {"ring@lazy", "star", "exponential"}) expect_passed(row_of(topology, kBaseline, "gossip", kBytes));
+  if (all().size() > 1) expect_passed(row_of("ring", kBaseline, "exchange", kBytes));
+  EXPECT_THROW(row_of("exponential_one_peer", kBaseline, "gossip", kBytes), Error);
+}
+
+TEST(NeighbourAlltoallv, CarriesOnlyEdgesBetweenRanksByDefault) {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const auto topology = topology::make_topology("ring", 16);
+  const exchange::Placement placement(16, communicator.size(), communicator.rank());
+  NeighbourAlltoallv messages(communicator, placement, topology.graphs[0], 1);
+  EXPECT_EQ(messages.outgoing().size(), communicator.size() == 1 ? 0u : 2u);
+  for (std::size_t k = 0; k < messages.outgoing().size(); ++k) *messages.message(k) = static_cast<float>(messages.outgoing()[k].from);
+  messages.round();
+  const int first = placement.first(), before = (first + 15) % 16;
+  if (communicator.size() == 1) EXPECT_THROW(messages.received(before, first), Error);
+  else EXPECT_EQ(*messages.received(before, first), static_cast<float>(before));
+}
+
+TEST(Operations, MatchTheirReferences) {
+  for (const std::string& transport : exchange::transport_names(/*on_device=*/false)) {
+    expect_passed(row_of("ring", transport, "gossip", kBytes));
+    for (const char* operation : {"exchange", "push_sum", "gossip:qsgd:levels=3"})
+      expect_passed(row_of("ring", transport, operation, kBytes));
+    expect_passed(row_of("complete", transport, "all_reduce", kBytes));
+    expect_passed(row_of("chain", transport, "relay_sum", kBytes));
   }
   for (const char* codec : {"ternary", "sign", "top_k", "random_k"})
     expect_passed(row_of("ring", "auto", std::string("gossip:") + codec, kBytes));
 }
 
-TEST(Operations, AlsoOnSequencesOfGraphsAndOnSeveralOfThem) {
+TEST(Operations, SupportPhasesAndLanes) {
   expect_passed(row_of("exponential_one_peer", "auto", "gossip", kBytes));
   expect_passed(row_of("double_binary_trees", "auto", "gossip", kBytes));
   expect_passed(row_of("double_binary_trees", "auto", "relay_sum", kBytes));
@@ -58,32 +77,33 @@ TEST(Measure, CountsBytes) {
   EXPECT_NEAR(row.bandwidth * row.seconds.p50, 2 * kBytes, 1e-6);
 }
 
-/// What `spoil` does to a worker's result in round 5, on the rank that hosts it.
-class Spoilt : public Operation {
+/// Applies `corrupt` to the last worker's result in round 5.
+class Corrupted : public Operation {
  public:
-  Spoilt(Workplace& place, std::function<void(float*)> spoil) : place_(place), inner_(make_operation(place)), spoil_(std::move(spoil)) {}
+  Corrupted(CaseFixture& fixture, std::function<void(float*)> corrupt)
+      : fixture_(fixture), inner_(make_operation(fixture)), corrupt_(std::move(corrupt)) {}
   void prepare(int64_t round, int slot) override { inner_->prepare(round, slot); }
   void run(int64_t round, int slot) override {
-    const int last = place_.what.workers - 1;
+    const int last = fixture_.config.workers - 1;
     inner_->run(round, slot);
-    if (round == 5 && place_.placement.hosts(last)) spoil_(place_.results(slot)(last));
+    if (round == 5 && fixture_.placement.hosts(last)) corrupt_(fixture_.results(slot)(last));
   }
   std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
 
  private:
-  Workplace& place_;
+  CaseFixture& fixture_;
   std::unique_ptr<Operation> inner_;
-  std::function<void(float*)> spoil_;
+  std::function<void(float*)> corrupt_;
 };
 
 TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
-  const std::pair<const char*, std::function<void(float*)>> spoils[] = {
+  const std::pair<const char*, std::function<void(float*)>> corruptions[] = {
       {"element 2499 is", [](float* x) { x[2499] = std::nextafter(x[2499], 1e9f); }},
       {"element 7 is nan", [](float* x) { x[7] = NAN; }},
-      {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // a piece at the wrong place
-  for (const auto& [sentence, spoil] : spoils) {
-    const Row row =
-        row_of("ring", "auto", "gossip", kBytes, [&how = spoil](Workplace& place) { return std::make_unique<Spoilt>(place, how); });
+      {"element 0 is", [](float* x) { std::copy(x + 1, x + 2500, x); }}};  // shifted by one element
+  for (const auto& [sentence, corrupt] : corruptions) {
+    const Row row = row_of("ring", "auto", "gossip", kBytes,
+                           [&how = corrupt](CaseFixture& fixture) { return std::make_unique<Corrupted>(fixture, how); });
     EXPECT_EQ(row.verdict, "INCORRECT");
     EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(sentence)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {
@@ -93,11 +113,11 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
   }
 }
 
-/// A message of the round before: inputs change, so it shows.
+/// A skipped round leaves the previous result in place. The changing inputs must expose this.
 TEST(Measure, StaleDataAreFound) {
   class Stale : public Operation {
    public:
-    explicit Stale(Workplace& place) : inner_(make_operation(place)) {}
+    explicit Stale(CaseFixture& fixture) : inner_(make_operation(fixture)) {}
     void run(int64_t round, int slot) override {
       if (round != 6) inner_->run(round, slot);  // on all ranks
     }
@@ -106,7 +126,7 @@ TEST(Measure, StaleDataAreFound) {
    private:
     std::unique_ptr<Operation> inner_;
   };
-  const Row row = row_of("ring", "auto", "gossip", 4 * 100'000, [](Workplace& place) { return std::make_unique<Stale>(place); });
+  const Row row = row_of("ring", "auto", "gossip", 4 * 100'000, [](CaseFixture& fixture) { return std::make_unique<Stale>(fixture); });
   EXPECT_EQ(row.verdict, "INCORRECT");
   EXPECT_NE(row.reason.find("round 6"), std::string::npos) << row.reason;
 }

@@ -9,7 +9,7 @@
 namespace skewbench::bench_comm {
 
 PingPong::PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes) : communicator_(communicator), a_(a), b_(b) {
-  REQUIRE(bytes <= std::numeric_limits<int>::max(), "a ping-pong of {} bytes: a message is below 2 GiB", bytes);
+  REQUIRE(bytes <= std::numeric_limits<int>::max(), "a ping-pong message must be below 2 GiB, not {} bytes", bytes);
   message_.resize(static_cast<std::size_t>(bytes));
 }
 
@@ -34,7 +34,7 @@ void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, con
       ++with_rank[placement.rank_of(other)];
       ++messages;
     }
-    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank: more than MPI_Neighbor_alltoallv counts", messages, count);
+    REQUIRE(messages <= kMost / count, "{} messages of {} floats from one rank overflow MPI_Neighbor_alltoallv", messages, count);
     for (const auto& [rank, part] : with_rank)
       REQUIRE(part * count <= kMost / 4, "{} floats from one rank to another in one message: it must be below 2 GiB", part * count);
   }
@@ -44,7 +44,7 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
                                        const topology::Graph& graph, int64_t count, Edges edges)
     : count_(count) {
   const auto remote_of = [&](const topology::Edge& edge, bool sent) { return placement.rank_of(sent ? edge.to : edge.from); };
-  std::set<int> neighbours;  // in both directions, as MPICH 4.0 loses messages where a rank has more of one than of the other
+  std::set<int> neighbours;  // in both directions, because MPICH 4.0 loses messages if in-degree and out-degree differ
   for (const topology::Edge& edge : graph.edges()) {
     if (edges == Edges::between_ranks && placement.rank_of(edge.from) == placement.rank_of(edge.to)) continue;
     for (const bool sent : {true, false}) {
@@ -56,17 +56,18 @@ NeighbourAlltoallv::NeighbourAlltoallv(const exchange::Communicator& communicato
   exchange::agree(communicator, [&] {
     require_sizes(placement, graph, count, edges);
     for (const bool sent : {true, false}) {
-      Direction& way = sent ? out_ : in_;
+      Direction& direction = sent ? out_ : in_;
       // The sender orders by the receiver's rank, the receiver by the sender's: between two ranks both see (from, to).
-      std::ranges::sort(way.edges, {}, [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
+      std::ranges::sort(direction.edges, {}, [&](const topology::Edge& edge) { return std::tuple(remote_of(edge, sent), edge); });
       int64_t before = 0;
       for (const int rank : neighbours) {
-        const int64_t part = count * std::ranges::count(way.edges, rank, [&](const topology::Edge& edge) { return remote_of(edge, sent); });
-        way.counts.push_back(static_cast<int>(part));
-        way.displacements.push_back(static_cast<int>(before));
+        const int64_t part =
+            count * std::ranges::count(direction.edges, rank, [&](const topology::Edge& edge) { return remote_of(edge, sent); });
+        direction.counts.push_back(static_cast<int>(part));
+        direction.displacements.push_back(static_cast<int>(before));
         before += part;
       }
-      way.packed.resize(static_cast<std::size_t>(before));
+      direction.packed.resize(static_cast<std::size_t>(before));
     }
   });
   const std::vector<int> ranks(neighbours.begin(), neighbours.end());

@@ -1,5 +1,4 @@
-// What the machine can do at most, as rounds: the benchmark times them between those that it measures, so that a share is of one run.
-// Seconds of the slowest rank count, as everywhere.
+// Bare MPI operations that show the limits of the machine. They are timed in the same run as the cases that they are compared with.
 #pragma once
 
 #include <cstdint>
@@ -12,10 +11,10 @@
 
 namespace skewbench::bench_comm {
 
-/// The link between ranks `a` and `b`: a message there and back, so one way takes half of a round. Other ranks do nothing.
+/// A round trip between ranks `a` and `b`. Other ranks do nothing.
 class PingPong {
  public:
-  /// Refuses messages of 2 GiB and more.
+  /// Rejects messages of 2 GiB and more.
   PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes);
   void round();
 
@@ -25,17 +24,15 @@ class PingPong {
   std::vector<char> message_;
 };
 
-/// MPI: one MPI_Neighbor_alltoallv that carries a vector over each directed edge, from and into packed memory. With count = 1 it is
-/// the latency that an exchange of 4 B is compared with.
+/// One MPI_Neighbor_alltoallv that sends a vector along each directed edge, between packed buffers.
 class NeighbourAlltoallv {
  public:
-  enum class Edges { between_ranks, all };  ///< all: also those whose two workers are on one rank, which then sends to itself
+  enum class Edges { between_ranks, all };  ///< `all` includes edges within a rank, which then sends to itself
 
-  /// Collective. `count` floats an edge. Refuses 2 GiB and more from one rank to another, where Open MPI 4.1 crashes, and 2^31 floats in
-  /// all.
+  /// Collective. Sends `count` floats per edge. Rejects 2^31 floats in total, or 2 GiB between two ranks, which crashes Open MPI 4.1.
   NeighbourAlltoallv(const exchange::Communicator& communicator, const exchange::Placement& placement, const topology::Graph& graph,
                      int64_t count, Edges edges = Edges::between_ranks);
-  /// Throws if the constructor would refuse these sizes on this rank. Allocates no messages.
+  /// Throws if the constructor would reject these sizes on this rank. Allocates no messages.
   static void require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges);
   ~NeighbourAlltoallv();
   NeighbourAlltoallv(const NeighbourAlltoallv&) = delete;
@@ -44,7 +41,7 @@ class NeighbourAlltoallv {
 
   const std::vector<topology::Edge>& outgoing() const { return out_.edges; }  ///< in the order of their messages
   float* message(std::size_t outgoing) { return out_.packed.data() + static_cast<int64_t>(outgoing) * count_; }
-  const float* received(int from, int to) const;  ///< fails where no such message comes
+  const float* received(int from, int to) const;  ///< throws if there is no such message
 
  private:
   struct Direction {

@@ -1,4 +1,4 @@
-// One case, timed and checked: a row of the result.
+// Times and verifies one case.
 #pragma once
 
 #include <functional>
@@ -10,10 +10,10 @@
 
 namespace skewbench::bench_comm {
 
-using MakeOperation = std::function<std::unique_ptr<Operation>(Workplace&)>;
+using MakeOperation = std::function<std::unique_ptr<Operation>(CaseFixture&)>;
 
-/// Collective over the case's ranks, all of which get the row. `hosts`: of each rank. `budget`: seconds that the samples may take, with
-/// inputs and checks; there are at least 7.
+/// Collective over the case's ranks, which all get the row. `hosts` has the host name of each rank. `budget` is the time in seconds for all
+/// samples, including inputs and checks. At least 7 samples are taken.
 Row measure(const Case& each, const exchange::Communicator& communicator, const std::vector<std::string>& hosts, Memory memory,
             double budget, const MakeOperation& make = make_operation);
 

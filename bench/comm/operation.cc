@@ -2,83 +2,29 @@
 
 #include <algorithm>
 
-#include "bench/comm/baseline.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/codec/codec.h"
 #include "comm/compressed/compressed.h"
-#include "comm/gossip/gossip.h"
 #include "comm/relaysum/relaysum.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_comm {
 namespace {
 
-using Vectors = std::vector<std::vector<float>>;
-
-/// Where an element of the result depends on the same element of the inputs alone, one period of all workers' says everything.
-class OfPeriods : public Operation {
+class GossipOperation : public WeightedOperation {
  public:
-  explicit OfPeriods(Workplace& place) : place_(place) {}
-  std::string check(int64_t round, int slot) override {
-    const Vectors want = reference(round, place_.inputs(round, place_.period()));
-    for (int i = place_.placement.first(); i < place_.placement.last(); ++i) {
-      const std::string wrong = place_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), place_.period());
-      if (!wrong.empty()) return fmt::format("round {}, worker {}: {}", round, i, wrong);
-    }
-    return "";
-  }
-
- protected:
-  virtual Vectors reference(int64_t round, const Vectors& x) = 0;  ///< all workers' results
-  virtual const float* result(int worker, int slot) { return place_.results(slot)(worker); }
-  Workplace& place_;
-};
-
-/// Weighted sums over neighbours, by whoever forms them.
-class OfWeights : public OfPeriods {
- public:
-  OfWeights(Workplace& place, topology::Topology weighted) : OfPeriods(place), weighted_(std::move(weighted)) {}
-
- protected:
-  Vectors reference(int64_t round, const Vectors& x) override {
-    Vectors mixed;
-    gossip::gossip_ref<float>(weighted_, round, x, mixed);
-    return mixed;
-  }
-  const topology::Topology weighted_;
-};
-
-class OfGossip : public OfWeights {
- public:
-  explicit OfGossip(Workplace& place) : OfWeights(place, place.topology), gossip_(place.exchange, place.count) {}
-  void run(int64_t round, int slot) override { gossip_.run(round, {{place_.sources(slot), place_.results(slot)}}); }
+  explicit GossipOperation(CaseFixture& fixture) : WeightedOperation(fixture, fixture.topology), gossip_(fixture.exchange, fixture.count) {}
+  void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
 
  private:
   gossip::Gossip<float> gossip_;
 };
 
-class OfBaseline : public OfWeights {
+class RelaySumOperation : public PeriodicOperation {
  public:
-  explicit OfBaseline(Workplace& place)
-      : OfWeights(place, place.topology), baseline_(place.exchange.communicator(), place.placement, place.topology, place.count) {
-    for (const auto& [from, to] : place.topology.graph(0).edges())
-      if (place.placement.hosts(from)) (place.placement.hosts(to) ? stays_ : leaves_).push_back(&place.meter.ledger.on(from, to));
-  }
-  void run(int64_t, int slot) override {
-    baseline_.round(place_.sources(slot), place_.results(slot));
-    for (exchange::EdgeBytes* edge : stays_) edge->payload += place_.what.bytes;
-    for (exchange::EdgeBytes* edge : leaves_) edge->payload += place_.what.bytes, edge->wire += place_.what.bytes;
-  }
-
- private:
-  Baseline baseline_;
-  std::vector<exchange::EdgeBytes*> stays_, leaves_;
-};
-
-class OfRelaySum : public OfPeriods {
- public:
-  explicit OfRelaySum(Workplace& place) : OfPeriods(place), relay_(place.exchange, place.count), reference_(place.topology) {}
-  void run(int64_t, int slot) override { relay_.run(place_.sources(slot), place_.results(slot), nullptr); }
+  explicit RelaySumOperation(CaseFixture& fixture)
+      : PeriodicOperation(fixture), relay_(fixture.exchange, fixture.count), reference_(fixture.topology) {}
+  void run(int64_t, int slot) override { relay_.run(fixture_.sources(slot), fixture_.results(slot), nullptr); }
 
  protected:
   Vectors reference(int64_t, const Vectors& x) override {
@@ -92,26 +38,27 @@ class OfRelaySum : public OfPeriods {
   relaysum::RelaySumReference<float> reference_;
 };
 
-class OfPushSum : public OfWeights {
+class PushSumOperation : public WeightedOperation {
  public:
-  explicit OfPushSum(Workplace& place)
-      : OfWeights(place, with_push_weights(place.topology)), numbers_(static_cast<std::size_t>(place.slots * place.what.workers)),
-        gossip_(place.exchange, place.count, weighted_.weights) {}
+  explicit PushSumOperation(CaseFixture& fixture)
+      : WeightedOperation(fixture, with_push_weights(fixture.topology)),
+        numbers_(static_cast<std::size_t>(fixture.slots * fixture.config.workers)),
+        gossip_(fixture.exchange, fixture.count, weighted_.weights) {}
   void prepare(int64_t round, int slot) override {
-    for (int i = 0; i < place_.what.workers; ++i) *number(slot, i) = given(round, i);
+    for (int i = 0; i < fixture_.config.workers; ++i) *number(slot, i) = given(round, i);
   }
   void run(int64_t round, int slot) override {
-    gossip_.run(round, {{place_.sources(slot), place_.results(slot)}}, [this, slot](int i) { return number(slot, i); });
+    gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}, [this, slot](int i) { return number(slot, i); });
   }
   std::string check(int64_t round, int slot) override {
-    for (int i = place_.placement.first(); i < place_.placement.last(); ++i) {
+    for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i) {
       const topology::MixingRow& row = weighted_.mixing(round).rows[static_cast<std::size_t>(i)];
       double want = 0;
       for (std::size_t k = 0; k < row.worker.size(); ++k) want += row.weight[k] * given(round, row.worker[k]);
       if (*number(slot, i) != want)
         return fmt::format("round {}, worker {}: the number is {} instead of {}", round, i, *number(slot, i), want);
     }
-    return OfPeriods::check(round, slot);
+    return PeriodicOperation::check(round, slot);
   }
 
  private:
@@ -120,24 +67,24 @@ class OfPushSum : public OfWeights {
     return topology;
   }
   static double given(int64_t round, int worker) { return static_cast<double>(1 + worker + 7 * (round % 5)); }
-  double* number(int slot, int worker) { return &numbers_[static_cast<std::size_t>(slot * place_.what.workers + worker)]; }
+  double* number(int slot, int worker) { return &numbers_[static_cast<std::size_t>(slot * fixture_.config.workers + worker)]; }
   std::vector<double> numbers_;  // [slot][worker]
   gossip::Gossip<float> gossip_;
 };
 
-class OfAllReduce : public OfPeriods {
+class AllReduceOperation : public PeriodicOperation {
  public:
-  explicit OfAllReduce(Workplace& place)
-      : OfPeriods(place), weights_(static_cast<std::size_t>(place.what.workers), 1.0 / place.what.workers),
-        sums_(static_cast<std::size_t>(place.slots)) {
-    for (int slot = 0; slot < place.slots; ++slot)
-      reduces_.emplace_back(place.exchange.transport(), place.placement, place.meter, place.count);
+  explicit AllReduceOperation(CaseFixture& fixture)
+      : PeriodicOperation(fixture), weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
+        sums_(static_cast<std::size_t>(fixture.slots)) {
+    for (int slot = 0; slot < fixture.slots; ++slot)
+      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, fixture.count);
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
-    sums_[at] = reduces_[at].combine(weights_, place_.sources(slot));
+    sums_[at] = reduces_[at].combine(weights_, fixture_.sources(slot));
   }
-  bool writes_every_vector() const override { return false; }  // one for a rank
+  bool writes_every_vector() const override { return false; }  // one result per rank
 
  protected:
   Vectors reference(int64_t, const Vectors& x) override { return Vectors(x.size(), all_reduce::all_reduce_ref<float>(weights_, x)); }
@@ -149,25 +96,27 @@ class OfAllReduce : public OfPeriods {
   std::vector<all_reduce::AllReduce<float>> reduces_;  // a result is valid until the next call
 };
 
-class OfExchange : public Operation {
+class ExchangeOperation : public Operation {
  public:
-  explicit OfExchange(Workplace& place) : place_(place) {
-    for (int slot = 0; slot < place.slots; ++slot)
-      channels_.push_back(place.exchange.open({.name = "vector", .element_bytes = 4, .bound = place.count, .is_read_in_place = true}));
+  explicit ExchangeOperation(CaseFixture& fixture) : fixture_(fixture) {
+    for (int slot = 0; slot < fixture.slots; ++slot)
+      channels_.push_back(fixture.exchange.open({.name = "vector", .element_bytes = 4, .bound = fixture.count, .is_read_in_place = true}));
   }
   void run(int64_t round, int slot) override {
     const int channel = channels_[static_cast<std::size_t>(slot)];
-    const exchange::VectorOf<float> source = place_.sources(slot);
-    for (int i = place_.placement.first(); i < place_.placement.last(); ++i) place_.exchange.post(channel, i, {source(i), place_.count});
-    place_.exchange.run(round, {channel});
-    place_.exchange.release();
+    const exchange::VectorOf<float> source = fixture_.sources(slot);
+    for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
+      fixture_.exchange.post(channel, i, {source(i), fixture_.count});
+    fixture_.exchange.run(round, {channel});
+    fixture_.exchange.release();
   }
   std::string check(int64_t round, int slot) override {
-    for (int to = place_.placement.first(); to < place_.placement.last(); ++to)
-      for (const int from : place_.topology.graph(round).in(to)) {
-        const exchange::Slice got = place_.exchange.received(channels_[static_cast<std::size_t>(slot)], from, to);
-        const std::string wrong = got.count != place_.count ? fmt::format("{} elements", got.count)
-                                                            : place_.compare(got.as<float>(), place_.input(from, round), place_.count);
+    for (int to = fixture_.placement.first(); to < fixture_.placement.last(); ++to)
+      for (const int from : fixture_.topology.graph(round).in(to)) {
+        const exchange::Slice got = fixture_.exchange.received(channels_[static_cast<std::size_t>(slot)], from, to);
+        const std::string wrong = got.count != fixture_.count
+                                      ? fmt::format("{} elements", got.count)
+                                      : fixture_.compare(got.as<float>(), fixture_.input(from, round), fixture_.count);
         if (!wrong.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, wrong);
       }
     return "";
@@ -175,79 +124,44 @@ class OfExchange : public Operation {
   bool writes_every_vector() const override { return false; }
 
  private:
-  Workplace& place_;
+  CaseFixture& fixture_;
   std::vector<int> channels_;  // [slot]
 };
 
-/// MPI's call alone, from and into packed memory, between ranks: what the latency of an exchange is compared with.
-class OfCall : public Operation {
+/// Codecs are not elementwise, so the period is the whole vector. Every rank computes the reference for all workers.
+class CodecOperation : public PeriodicOperation {
  public:
-  explicit OfCall(Workplace& place) : place_(place) {
-    for (int slot = 0; slot < place.slots; ++slot)
-      calls_.push_back(
-          std::make_unique<NeighbourAlltoallv>(place.exchange.communicator(), place.placement, place.topology.graph(0), place.count));
-  }
-  void prepare(int64_t round, int slot) override {
-    NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
-    for (std::size_t k = 0; k < call.outgoing().size(); ++k)
-      std::copy_n(place_.input(call.outgoing()[k].from, round), place_.count, call.message(k));
-  }
-  void run(int64_t, int slot) override { calls_[static_cast<std::size_t>(slot)]->round(); }
-  std::string check(int64_t round, int slot) override {
-    const NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
-    for (const auto& [from, to] : call.outgoing()) {
-      exchange::EdgeBytes& bytes = place_.meter.ledger.on(from, to);
-      bytes.payload += place_.what.bytes, bytes.wire += place_.what.bytes;
-    }
-    for (const auto& [from, to] : place_.topology.graph(0).edges()) {
-      if (place_.placement.hosts(from) || !place_.placement.hosts(to)) continue;
-      const std::string wrong = place_.compare(call.received(from, to), place_.input(from, round), place_.count);
-      if (!wrong.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, wrong);
-    }
-    return "";
-  }
-  bool writes_every_vector() const override { return false; }
-
- private:
-  Workplace& place_;
-  std::vector<std::unique_ptr<NeighbourAlltoallv>> calls_;  // [slot]
-};
-
-/// What a codec sends depends on all elements, so the reference has whole vectors of all workers on every rank.
-class OfCodec : public Operation {
- public:
-  OfCodec(Workplace& place, const codec::Choice& choice)
-      : place_(place), layout_(layout_of(place)), compressed_(place.exchange, choice, choice.has_feedback(), layout_, place.count, kSeed),
-        codec_(choice, layout_, place.count, Memory(), kSeed) {
+  CodecOperation(CaseFixture& fixture, const codec::Choice& choice)
+      : PeriodicOperation(fixture), layout_(layout_of(fixture)),
+        compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed),
+        codec_(choice, layout_, fixture.count, Memory(), kSeed) {
     if (choice.has_feedback())
-      kept_.assign(static_cast<std::size_t>(place.what.workers), std::vector<float>(static_cast<std::size_t>(place.count)));
+      kept_.assign(static_cast<std::size_t>(fixture.config.workers), std::vector<float>(static_cast<std::size_t>(fixture.count)));
   }
   void prepare(int64_t, int slot) override {
-    for (int i = place_.placement.first(); i < place_.placement.last(); ++i)
-      place_.memory().zero(place_.results(slot)(i), place_.what.bytes);
+    for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
+      fixture_.memory().zero(fixture_.results(slot)(i), fixture_.config.bytes);
   }
   void run(int64_t round, int slot) override {
-    compressed_.run(round, place_.sources(slot));
-    compressed_.add({{place_.topology.mixing(round), place_.results(slot)}});
+    compressed_.run(round, fixture_.sources(slot));
+    compressed_.add({{fixture_.topology.mixing(round), fixture_.results(slot)}});
   }
-  std::string check(int64_t round, int slot) override {
-    Vectors want(static_cast<std::size_t>(place_.what.workers), std::vector<float>(static_cast<std::size_t>(place_.count)));
-    compressed::compressed_ref<float>(codec_, round, place_.topology.mixing(round), place_.inputs(round, place_.count), kept_, want);
-    for (int i = place_.placement.first(); i < place_.placement.last(); ++i) {
-      const std::string wrong = place_.compare(place_.results(slot)(i), want[static_cast<std::size_t>(i)].data(), place_.count);
-      if (!wrong.empty()) return fmt::format("round {}, worker {}: {}", round, i, wrong);
-    }
-    return "";
+
+ protected:
+  int64_t period() const override { return fixture_.count; }
+  Vectors reference(int64_t round, const Vectors& x) override {
+    Vectors want(static_cast<std::size_t>(fixture_.config.workers), std::vector<float>(static_cast<std::size_t>(fixture_.count)));
+    compressed::compressed_ref<float>(codec_, round, fixture_.topology.mixing(round), x, kept_, want);
+    return want;
   }
 
  private:
   static constexpr uint64_t kSeed = 1;
-  static Layout layout_of(const Workplace& place) {
+  static Layout layout_of(const CaseFixture& fixture) {
     Layout layout;
-    layout.add("vector", TensorKind::weight, 1, place.count);
+    layout.add("vector", TensorKind::weight, 1, fixture.count);
     return layout;
   }
-  Workplace& place_;
   Layout layout_;
   compressed::Compressed<float> compressed_;
   codec::Codec<float> codec_;
@@ -255,66 +169,63 @@ class OfCodec : public Operation {
 };
 
 template <class T>
-std::unique_ptr<Operation> make(Workplace& place) {
-  return std::make_unique<T>(place);
+std::unique_ptr<Operation> make(CaseFixture& fixture) {
+  return std::make_unique<T>(fixture);
 }
 
-struct Line {
+struct OperationEntry {
   Named named;
-  std::unique_ptr<Operation> (*make)(Workplace&);
-  bool wants_weights, wants_one_graph_a_phase;
+  std::unique_ptr<Operation> (*make)(CaseFixture&);
+  bool needs_weights, needs_one_lane;
 };
-const Line kLines[] = {
-    {{"exchange", "every worker's vector to its neighbours"}, make<OfExchange>, false, true},
-    {{"gossip", "the weighted mean of a worker's and its neighbours' vectors; gossip:CODEC: in messages of fewer bits"},
-     make<OfGossip>,
-     true,
-     false},
-    {{"relay_sum", "on trees: the mean of delayed values"}, make<OfRelaySum>, false, false},
-    {{"push_sum", "gossip for any directed graph"}, make<OfPushSum>, false, true},
-    {{"all_reduce", "the mean of all workers' vectors"}, make<OfAllReduce>, false, false},
+const OperationEntry kOperations[] = {
+    {{"exchange", "Send each worker's vector to its neighbours"}, make<ExchangeOperation>, false, true},
+    {{"gossip", "Average with the neighbours; gossip:CODEC adds compression"}, make<GossipOperation>, true, false},
+    {{"relay_sum", "Average delayed values on a tree"}, make<RelaySumOperation>, false, false},
+    {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},
+    {{"all_reduce", "Average all workers' vectors"}, make<AllReduceOperation>, false, false},
 };
 
-const Line& line_of(const std::string& operation) {
+const OperationEntry& find_operation(const std::string& operation) {
   const std::string name = split_argument(operation).name;
   std::vector<std::string> known;
-  for (const Line& line : kLines) {
-    if (line.named.name == name) return line;
-    known.push_back(line.named.name);
+  for (const OperationEntry& entry : kOperations) {
+    if (entry.named.name == name) return entry;
+    known.push_back(entry.named.name);
   }
   fail_unknown("operation", name, known);
 }
 
-/// Nothing where the operation has no codec.
+/// Returns an empty string if the operation has no codec.
 std::string codec_of(const Case& each) { return split_argument(each.operation).argument; }
 
 }  // namespace
 
 std::vector<Named> list_operations() {
   std::vector<Named> list;
-  for (const Line& line : kLines) list.push_back(line.named);
+  for (const OperationEntry& entry : kOperations) list.push_back(entry.named);
   return list;
 }
 
-void require_fit(const Case& each, const topology::Topology& topology) {
-  const Line& line = line_of(each.operation);
-  const bool has_codec = each.operation != line.named.name;
-  REQUIRE(!has_codec || line.named.name == "gossip", "{} has no codec, as {} asks for", line.named.name, each.operation);
+void require_compatible(const Case& each, const topology::Topology& topology) {
+  const OperationEntry& entry = find_operation(each.operation);
+  const bool has_codec = each.operation != entry.named.name;
+  REQUIRE(!has_codec || entry.named.name == "gossip", "{} does not take a codec: {}", entry.named.name, each.operation);
   if (has_codec) codec::Choice(codec_of(each));
-  if (line.wants_weights) topology.mixing(0);
-  if (line.named.name == "relay_sum") relaysum::require_trees(topology);
-  REQUIRE(topology.lanes == 1 || !(line.wants_one_graph_a_phase || has_codec),
-          "{} sends whole vectors, and {} has a graph for every {}th coordinate", each.operation, topology.name, topology.lanes);
-  REQUIRE(each.way != "baseline" || ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
-          "the baseline is one of gossip or an exchange over one graph, not of {} over {}", each.operation, topology.name);
+  if (entry.needs_weights) topology.mixing(0);
+  if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
+  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || has_codec), "{} sends whole vectors, but {} splits them over {} graphs",
+          each.operation, topology.name, topology.lanes);
+  REQUIRE(!each.is_baseline() || ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
+          "the baseline supports gossip and exchange on a single graph, not {} on {}", each.operation, topology.name);
 }
 
-std::unique_ptr<Operation> make_operation(Workplace& place) {
-  if (place.what.way == "baseline" && place.what.operation == "exchange") return std::make_unique<OfCall>(place);
-  if (place.what.way == "baseline") return std::make_unique<OfBaseline>(place);
-  const Line& line = line_of(place.what.operation);
-  if (place.what.operation != line.named.name) return std::make_unique<OfCodec>(place, codec::Choice(codec_of(place.what)));
-  return line.make(place);
+std::unique_ptr<Operation> make_operation(CaseFixture& fixture) {
+  if (fixture.config.is_baseline()) return make_baseline(fixture);
+  const OperationEntry& entry = find_operation(fixture.config.operation);
+  if (fixture.config.operation != entry.named.name)
+    return std::make_unique<CodecOperation>(fixture, codec::Choice(codec_of(fixture.config)));
+  return entry.make(fixture);
 }
 
 }  // namespace skewbench::bench_comm

@@ -1,19 +1,12 @@
-// What is timed: the real classes of comm/, each with what its result must be.
-//
-//   exchange     every worker's vector to its neighbours, and nothing made of it
-//   gossip       x_i <- sum_j w_ij x_j; gossip:CODEC with messages of fewer bits
-//   relay_sum    the mean of delayed values, on trees
-//   push_sum     gossip with weights that any directed graph has, and a number that travels along
-//   all_reduce   the mean of all, known to every rank; no topology
-//
-// To add one: a class and a line in operation.cc.
+// The timed operations. Each wraps a production class of comm/ and its reference. To add one, add a class and a line to operation.cc.
 #pragma once
 
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "bench/comm/workplace.h"
+#include "bench/comm/case_fixture.h"
+#include "comm/gossip/gossip.h"
 #include "kernels/base/names.h"
 
 namespace skewbench::bench_comm {
@@ -21,22 +14,59 @@ namespace skewbench::bench_comm {
 class Operation {
  public:
   virtual ~Operation() = default;
-  /// Whatever a round needs besides its inputs; not timed.
+  /// Does any set-up that a round needs besides its inputs. Not timed.
   virtual void prepare(int64_t /*round*/, int /*slot*/) {}
-  /// One round on the vectors of a slot. Collective.
+  /// Collective. Runs one round on the vectors of a slot.
   virtual void run(int64_t round, int slot) = 0;
-  /// Empty, or which worker's result of that round is not the reference's, to the bit. Called after every round, in order.
+  /// Describes the first bitwise difference from the reference, or returns an empty string. Called for every round, in order.
   virtual std::string check(int64_t round, int slot) = 0;
-  /// Whether it reads and writes a vector of each worker: no such round takes less time than copying them.
+  /// Whether a round reads and writes one vector per worker. If so, copying them is a lower bound on its time.
   virtual bool writes_every_vector() const { return true; }
+};
+
+using Vectors = std::vector<std::vector<float>>;
+
+/// Base class for elementwise operations. The inputs are periodic, so the reference needs to compute only one period.
+class PeriodicOperation : public Operation {
+ public:
+  explicit PeriodicOperation(CaseFixture& fixture) : fixture_(fixture) {}
+  std::string check(int64_t round, int slot) override {
+    const Vectors want = reference(round, fixture_.inputs(round, period()));
+    for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i) {
+      const std::string wrong = fixture_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), period());
+      if (!wrong.empty()) return fmt::format("round {}, worker {}: {}", round, i, wrong);
+    }
+    return "";
+  }
+
+ protected:
+  virtual Vectors reference(int64_t round, const Vectors& x) = 0;  ///< all workers' results
+  virtual const float* result(int worker, int slot) { return fixture_.results(slot)(worker); }
+  virtual int64_t period() const { return fixture_.period(); }
+  CaseFixture& fixture_;
+};
+
+/// Base class for weighted sums over neighbours.
+class WeightedOperation : public PeriodicOperation {
+ public:
+  WeightedOperation(CaseFixture& fixture, topology::Topology weighted) : PeriodicOperation(fixture), weighted_(std::move(weighted)) {}
+
+ protected:
+  Vectors reference(int64_t round, const Vectors& x) override {
+    Vectors mixed;
+    gossip::gossip_ref<float>(weighted_, round, x, mixed);
+    return mixed;
+  }
+  const topology::Topology weighted_;
 };
 
 std::vector<Named> list_operations();
 
-/// Throws why an operation cannot be done over a topology, in a sentence.
-void require_fit(const Case& each, const topology::Topology& topology);
+/// Throws if the case's operation cannot run on this topology.
+void require_compatible(const Case& each, const topology::Topology& topology);
 
-/// Collective. Of a case that is possible.
-std::unique_ptr<Operation> make_operation(Workplace& place);
+/// Collective. The case must have passed require_possible().
+std::unique_ptr<Operation> make_operation(CaseFixture& fixture);
+std::unique_ptr<Operation> make_baseline(CaseFixture& fixture);
 
 }  // namespace skewbench::bench_comm

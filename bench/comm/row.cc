@@ -10,8 +10,8 @@ namespace {
 
 constexpr std::size_t kIndent = 28, kWidth = 80;  // of the table
 
-/// The text in lines that fit beside the names.
-std::string folded(const std::string& text, const std::string& next_line) {
+/// Wraps the text to fit beside the row labels.
+std::string wrapped(const std::string& text, const std::string& next_line) {
   std::string lines;
   std::size_t length = 0;
   std::istringstream words(text);
@@ -28,16 +28,16 @@ std::string folded(const std::string& text, const std::string& next_line) {
 harness::Columns Row::columns() const {
   const auto timed = [&](double value) { return verdict == "PASSED" ? value : kNone; };
   const harness::Spread& t = seconds;
-  return {{"case", what.name()},
+  return {{"case", config.name()},
           {"verdict", verdict},
           {"reason", reason},
-          {"topology", what.topology},
-          {"workers", int64_t{what.workers}},
-          {"ranks", int64_t{what.ranks}},
-          {"bytes", what.bytes},
-          {"way", what.way},
-          {"operation", what.operation},
-          {"memory", what.memory},
+          {"topology", config.topology},
+          {"workers", int64_t{config.workers}},
+          {"ranks", int64_t{config.ranks}},
+          {"bytes", config.bytes},
+          {"transport", config.transport},
+          {"operation", config.operation},
+          {"memory", config.memory},
           {"samples", t.samples},
           {"t_min_s", timed(t.minimum)},
           {"t_p50_s", timed(t.p50)},
@@ -57,14 +57,14 @@ harness::Columns Row::columns() const {
 
 void Table::print(const Row& row) {
   using harness::text_of_seconds;
-  if (row.what.place() != place_) {
-    place_ = row.what.place();
-    fmt::print("\n# {}{}\n", place_, row.is_oversubscribed ? "   MORE RANKS THAN CORES: no timings" : "");
+  if (row.config.heading() != heading_) {
+    heading_ = row.config.heading();
+    fmt::print("\n# {}{}\n", heading_, row.is_oversubscribed ? "   MORE RANKS THAN CORES: unreliable" : "");
     fmt::print("#{:27}{:>7}{:>7}{:>7}{:>6}{:>6}  enc exch dec mix\n", "", "min", "p50", "p99", "GB/s", "limit");
   }
-  const std::string what = row.what.what(), next_line = "\n" + std::string(kIndent, ' ');
+  const std::string what = row.config.label(), next_line = "\n" + std::string(kIndent, ' ');
   if (row.verdict != "PASSED") {
-    fmt::print("{} {}{}{}\n", row.verdict, what, next_line, folded(row.reason, next_line));
+    fmt::print("{} {}{}{}\n", row.verdict, what, next_line, wrapped(row.reason, next_line));
   } else {
     const double whole = (row.encode + row.exchange + row.decode + row.mix) / 100;
     fmt::print("{} {:<20}{}{:>7}{:>7}{:>7}{:>6}{:>6}", row.verdict, what, what.size() > 20 ? next_line : " ",

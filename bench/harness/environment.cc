@@ -34,7 +34,7 @@ namespace fs = std::filesystem;
 constexpr const char* kUnknown = "unknown";
 constexpr std::size_t kMaskWords = 128;  // 8,192 cores, the most that Linux can be built for
 
-// What a program prints to its standard output, if it ends with 0. No shell: arguments arrive as they are.
+// Runs a program without a shell. Returns its standard output if it exits with 0.
 std::optional<std::string> output_of(std::vector<std::string> arguments) {
   std::vector<char*> argv;
   for (std::string& argument : arguments) argv.push_back(argument.data());
@@ -83,7 +83,7 @@ GitState git_state() {
   };
   const auto answer = ask({"rev-parse", "--show-toplevel", "HEAD"});
   if (!answer) return {};
-  // Two lines: the top folder, the revision. An installed program may lie in somebody's tree of other things.
+  // The two lines are the top folder and the revision. An installed program may be inside an unrelated repository.
   const auto end_of_first = answer->find('\n');
   const fs::path top = answer->substr(0, end_of_first);
   if (end_of_first == std::string::npos || !fs::exists(top / "bench/harness/environment.cc", error)) return {};
@@ -113,7 +113,7 @@ std::string mpi_version() {
 
 std::string hdf5_version() {
   unsigned major = 0, minor = 0, release = 0;
-  REQUIRE(H5get_libversion(&major, &minor, &release) >= 0, "HDF5 does not tell its version");
+  REQUIRE(H5get_libversion(&major, &minor, &release) >= 0, "cannot query the HDF5 version");
   return fmt::format("{}.{}.{}", major, minor, release);
 }
 
@@ -125,7 +125,7 @@ std::string compiler() {
 #endif
 }
 
-// Of the first scheduler that says something.
+// Returns the value of the first non-empty environment variable.
 std::string first_of(std::initializer_list<const char*> variables) {
   for (const char* name : variables)
     if (const char* value = std::getenv(name); value && *value) return value;
@@ -196,19 +196,14 @@ int granted_cpus() {
 
 Cores count_cores(MPI_Comm communicator, int threads) {
   std::array<unsigned long, kMaskWords> own{}, host_mask{};
-  // A machine that does not answer counts no cores, and so is oversubscribed: better than a wrong claim.
+  // If this call fails, no cores are counted and the run is conservatively marked as oversubscribed.
   static_cast<void>(sched_getaffinity(0, sizeof own, reinterpret_cast<cpu_set_t*>(own.data())));
-  MPI_Comm host = MPI_COMM_NULL;
-  MPI_CALL(MPI_Comm_split_type(communicator, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &host));
-  MPI_CALL(MPI_Allreduce(own.data(), host_mask.data(), kMaskWords, MPI_UNSIGNED_LONG, MPI_BOR, host));
-  int host_rank = 0, host_ranks = 0;
-  MPI_CALL(MPI_Comm_rank(host, &host_rank));
-  MPI_CALL(MPI_Comm_size(host, &host_ranks));
-  MPI_CALL(MPI_Comm_free(&host));
+  const exchange::Communicator host(communicator, exchange::Ranks::of_this_host);
+  MPI_CALL(MPI_Allreduce(own.data(), host_mask.data(), kMaskWords, MPI_UNSIGNED_LONG, MPI_BOR, host.handle()));
 
   Cores all;
-  const int counted = host_rank == 0 ? std::min(physical_cores(host_mask), granted_cpus()) : 0;
-  const int is_oversubscribed = host_rank == 0 && host_ranks * threads > counted ? 1 : 0;
+  const int counted = host.rank() == 0 ? std::min(physical_cores(host_mask), granted_cpus()) : 0;
+  const int is_oversubscribed = host.rank() == 0 && host.size() * threads > counted ? 1 : 0;
   int any_oversubscribed = 0;
   MPI_CALL(MPI_Comm_size(communicator, &all.ranks));
   MPI_CALL(MPI_Allreduce(&counted, &all.cores, 1, MPI_INT, MPI_SUM, communicator));
@@ -227,7 +222,7 @@ std::string placement_text(const std::vector<std::string>& hosts) {
     for (std::size_t first = 0, last = 0; first < ranks.size(); first = last + 1) {
       const std::size_t apart = first + 1 < ranks.size() ? ranks[first + 1] - ranks[first] : 1;
       for (last = first; last + 1 < ranks.size() && ranks[last + 1] - ranks[last] == apart;) ++last;
-      if (apart > 1 && last - first < 2) last = first;  // two ranks far apart are no row
+      if (apart > 1 && last - first < 2) last = first;  // a strided range needs at least three ranks
       text += fmt::format(" {}", ranks[first]);
       if (last > first) text += fmt::format("-{}", ranks[last]);
       if (last > first && apart > 1) text += fmt::format(":{}", apart);
@@ -238,8 +233,9 @@ std::string placement_text(const std::vector<std::string>& hosts) {
 
 std::string communication_settings() {
   constexpr const char* kLibraries[] = {"OMPI_MCA_", "PMIX_MCA_", "PRTE_MCA_", "MPICH_", "MPIR_", "I_MPI_", "FI_", "UCX_", "NCCL_"};
-  constexpr const char* kOfLaunchers[] = {"OMPI_MCA_orte_",  "OMPI_MCA_ess", "OMPI_MCA_initial_", "OMPI_MCA_pmix",     "OMPI_MCA_shmem_",
-                                          "OMPI_MCA_rmaps_", "PRTE_MCA_ess", "PRTE_MCA_prte_",    "PMIX_MCA_mca_base_"};
+  constexpr const char* kLauncherVariables[] = {"OMPI_MCA_orte_", "OMPI_MCA_ess",    "OMPI_MCA_initial_",
+                                                "OMPI_MCA_pmix",  "OMPI_MCA_shmem_", "OMPI_MCA_rmaps_",
+                                                "PRTE_MCA_ess",   "PRTE_MCA_prte_",  "PMIX_MCA_mca_base_"};
   constexpr const char* kPrivate[] = {"director", "tmpdir", "HOSTNAME",   "KEY",     "SECRET", "TOKEN",
                                       "PASS",     "COOKIE", "CREDENTIAL", "COMM_ID", "_uri",   "://"};
   std::vector<std::string> found;
@@ -247,7 +243,8 @@ std::string communication_settings() {
     const std::string text = *entry;
     const auto starts = [&](const char* prefix) { return text.starts_with(prefix); };
     const auto holds = [&](const char* part) { return text.find(part) != std::string::npos; };
-    if (std::ranges::any_of(kLibraries, starts) && std::ranges::none_of(kOfLaunchers, starts) && std::ranges::none_of(kPrivate, holds))
+    if (std::ranges::any_of(kLibraries, starts) && std::ranges::none_of(kLauncherVariables, starts) &&
+        std::ranges::none_of(kPrivate, holds))
       found.push_back(text);
   }
   std::ranges::sort(found);

@@ -1,4 +1,4 @@
-// What a run ran on: the `environment` group of a result file (results/schema.md).
+// Describes the machine and software of a run for the `environment` group of a result file (results/schema.md).
 #pragma once
 
 #include <mpi.h>
@@ -9,31 +9,30 @@
 
 namespace skewbench::harness {
 
-/// Ranks, the physical cores they may use, over all hosts, and where they are.
+/// The number of ranks and of physical cores available to them, over all hosts.
 struct Cores {
   int ranks = 1;
   int cores = 1;
-  bool is_oversubscribed = false;       ///< some host has more threads of ranks than cores for them: its times are no timings
-  std::vector<std::string> hosts = {};  ///< of each rank
+  bool is_oversubscribed = false;       ///< some host has more threads than cores, so times are unreliable
+  std::vector<std::string> hosts = {};  ///< [rank]
 };
 
-/// Collective over `communicator`. A host's cores are the union of what its ranks are allowed to run on, because a
-/// launcher may bind each rank to a core of its own; so two ranks bound to one core count as oversubscribed. `threads`: of each rank.
-/// The hardware threads of a core count once. A CPU quota and a Slurm allocation cap the count.
+/// Collective. `threads` is the number per rank. A host's cores are the union of its ranks' affinity masks, so two ranks bound to one core
+/// count as oversubscribed. The hardware threads of a core count once. A CPU quota and a Slurm allocation cap the count.
 Cores count_cores(MPI_Comm communicator, int threads = 1);
 
 /// The host of each rank as "n1: 0-3 8-11, n2: 4-7 12-15"; every second rank from 0 to 6 is 0-6:2.
 std::string placement_text(const std::vector<std::string>& hosts);
 
-/// Environment variables that decide how MPI, UCX and NCCL work, as NAME=VALUE, sorted, with blanks between. Not what a launcher tells each
-/// rank about itself, which is another one in every run, and nothing that opens a door: keys, addresses, places of sockets.
+/// Returns the environment variables that configure MPI, UCX and NCCL, as sorted NAME=VALUE pairs separated by spaces. Omits per-rank
+/// launcher variables and sensitive values: keys, addresses and socket paths.
 std::string communication_settings();
 
-/// The keys of schema.md's `environment` group in its order, then `host`. Local: meant for rank 0. What cannot be found
-/// out is "unknown", and "none" what there is not. `argv`: the command line as one string.
+/// Returns the entries of the `environment` group in schema order, then `host`. Not collective; intended for rank 0. Values are "unknown"
+/// if they cannot be determined and "none" if absent. `argv` is the command line.
 ///
-/// The git revision is that of the tree which holds the running executable, asked of git now: the tree may have changed
-/// since the build. "unknown" without git, or where the executable is not inside a tree of this suite.
+/// The git revision is queried at run time from the tree that contains the executable, so it may be newer than the build. It is "unknown"
+/// without git or outside a skewbench tree.
 std::vector<std::pair<std::string, std::string>> describe_environment(const Cores& cores, const std::string& argv);
 
 }  // namespace skewbench::harness

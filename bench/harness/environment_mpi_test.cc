@@ -1,4 +1,4 @@
-// The description of the machine: complete, in the schema's order, and right about cores, ranks and the source tree.
+// Tests the environment description: its keys and their order, cores, ranks and the git revision.
 // ranks: 1 2 5
 #include "bench/harness/environment.h"
 
@@ -26,7 +26,7 @@ TEST(Environment, CoresAreTheUnionOfWhatTheRanksMayUse) {
   EXPECT_EQ(all.is_oversubscribed, all.ranks > all.cores);
   EXPECT_EQ(all.hosts, std::vector<std::string>(static_cast<std::size_t>(all.ranks), host_name()));
 
-  // All ranks on one core, which they agree upon: any one that rank 0 may use.
+  // Bind all ranks to one core that rank 0 may use.
   int core = 0;
   while (!CPU_ISSET(core, &before)) ++core;
   MPI_CALL(MPI_Bcast(&core, 1, MPI_INT, 0, communicator.handle()));
@@ -40,7 +40,7 @@ TEST(Environment, CoresAreTheUnionOfWhatTheRanksMayUse) {
   EXPECT_EQ(bound.is_oversubscribed, communicator.size() > 1);
 }
 
-TEST(Environment, PlacementIsShortWhereRanksAreInOrderOrDealtOut) {
+TEST(Environment, PlacementAbbreviatesBlockAndCyclicRanges) {
   std::vector<std::string> blocks, dealt;
   for (int rank = 0; rank < 1024; ++rank) {
     blocks.push_back(rank < 512 ? "n1" : "n2");
@@ -52,7 +52,7 @@ TEST(Environment, PlacementIsShortWhereRanksAreInOrderOrDealtOut) {
   EXPECT_EQ(placement_text({"b", "a", "b", "b", "a"}), "a: 1 4, b: 0 2-3");
 }
 
-TEST(Environment, SettingsAreThoseOfTheUserWithoutSecretsAndWithoutARanksOwn) {
+TEST(Environment, SettingsOmitSecretsAndLauncherVariables) {
   const std::string before = communication_settings();
   const std::map<std::string, std::string> variables = {{"UCX_TLS", "tcp"},
                                                         {"NCCL_DEBUG", "WARN"},
@@ -90,7 +90,7 @@ TEST(Environment, HasTheKeysOfTheSchemaAndNoEmptyValue) {
   EXPECT_EQ(values["oversubscribed"], "yes");
   EXPECT_EQ(values["placement"], "a: 0 2, b: 1");
   EXPECT_EQ(values["argv"], "train --epochs 1");
-  // Either of a tree in git, or unknown, both together.
+  // Revision and dirty flag are either both known or both unknown.
   if (values["git_revision"] == "unknown") {
     EXPECT_EQ(values["git_dirty"], "unknown");
   } else {

@@ -29,8 +29,8 @@ TEST(Spread, Percentiles) {
   EXPECT_EQ(summarise({2.0}).cv, 0);
 }
 
-/// The 40th of 100 and the 6th of 20 from either end, as tables of the binomial distribution have them.
-TEST(Spread, TheMediansInterval) {
+/// Binomial tables give the 40th of 100 and the 6th of 20 samples, from either end.
+TEST(Spread, ConfidenceIntervalOfTheMedian) {
   for (const auto& [count, low] : {std::pair{100, 40}, {20, 6}, {6, 1}, {3, 1}, {1, 1}}) {
     std::vector<double> samples(static_cast<std::size_t>(count));
     std::iota(samples.begin(), samples.end(), 1.0);
@@ -39,7 +39,7 @@ TEST(Spread, TheMediansInterval) {
   }
 }
 
-TEST(Share, OnlyTapsOnThePaddingExplainMoreThanAll) {
+TEST(Share, OnlyPaddingMayExceedThePeak) {
   EXPECT_EQ(why_mistrusted(0.55, 0.5), "");
   EXPECT_EQ(why_mistrusted(1.1, 0.99), "");
   EXPECT_EQ(why_mistrusted(1.74, 1.48), "174.0 % of the peak, 148.0 % without taps on the padding: the ruler is wrong");

@@ -23,7 +23,7 @@ std::string quoted(const std::string& text) {
   return result + "\"";
 }
 
-/// Empty where there is no number.
+/// Formats a number. Returns an empty string if it is not finite.
 std::string number(const Value& value) {
   if (const auto* const integer = std::get_if<int64_t>(&value)) return std::to_string(*integer);
   const double real = std::get<double>(value);
@@ -58,7 +58,7 @@ using hdf5::check;
 using hdf5::Handle;
 using hdf5::take;
 
-/// What all rows have in one column, in memory as HDF5 wants it.
+/// Writes one column as a dataset. `values` must have the memory layout of `type`.
 template <class T>
 void write_column(hid_t group, const std::string& name, const Handle& type, const std::vector<T>& values) {
   const hsize_t extent = values.size();
@@ -70,7 +70,7 @@ void write_column(hid_t group, const std::string& name, const Handle& type, cons
 
 template <class T>
 Handle number_type() {
-  return take(H5Tcopy(std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64), H5Tclose, "a type of numbers cannot be made");
+  return take(H5Tcopy(std::is_same_v<T, double> ? H5T_NATIVE_DOUBLE : H5T_NATIVE_INT64), H5Tclose, "cannot create a numeric type");
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Where the rows of a benchmark go besides the terminal. A row states its columns once, and every format has them:
-// NAME.jsonl (a line of facts, then one a row) and NAME.csv are written as rows are done, so that a killed run keeps what it had,
-// NAME.h5 at the end: facts as attributes of the root, all of them texts, columns as one-dimensional data sets of the group "rows".
+// Writes benchmark rows in three formats with the same columns. NAME.jsonl (a line of global attributes, then one per row) and NAME.csv are
+// flushed after each row, so they survive a kill. NAME.h5 is written at the end, with string attributes on the root and a one-dimensional
+// dataset per column in the group "rows".
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 namespace skewbench::harness {
 
-/// A double that is not finite says that there is no such number: JSON lines leave it out, a CSV cell is empty.
+/// A non-finite double marks a missing value. It is omitted in JSON and empty in CSV.
 using Value = std::variant<std::string, int64_t, double>;
 using Columns = std::vector<std::pair<std::string, Value>>;
 
@@ -21,7 +21,7 @@ std::string to_json(const Columns& columns);
 
 class Results {
  public:
-  /// Makes the folder of `name`. Throws where it cannot be written. `facts`: what holds for all rows, the environment first of all.
+  /// Creates the folder of `name` and throws if it is not writable. `facts` are the global attributes, such as the environment.
   Results(std::string name, Columns facts);
   ~Results();
   Results(const Results&) = delete;

@@ -23,8 +23,7 @@ Spread summarise(std::vector<double> samples) {
   spread.p50 = percentile(samples, 0.5);
   spread.p95 = percentile(samples, 0.95);
   spread.p99 = percentile(samples, 0.99);
-  // The order statistics on both sides of the median that a fair coin's number of heads leaves out with 2.5 % each, by the normal
-  // distribution.
+  // Order statistics that cut off 2.5 % on each side, by the normal approximation to the binomial distribution.
   const auto count = static_cast<double>(samples.size());
   const auto cut = static_cast<std::size_t>(std::max(std::round((count - 1.96 * std::sqrt(count)) / 2), 1.0) - 1);
   spread.low = samples[cut], spread.high = samples[samples.size() - 1 - cut];

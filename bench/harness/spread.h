@@ -1,4 +1,4 @@
-// What a set of samples says, in numbers and in a few characters.
+// Summary statistics of timing samples, and their formatting.
 #pragma once
 
 #include <cstdint>
@@ -7,20 +7,20 @@
 
 namespace skewbench::harness {
 
-/// Of samples in seconds. Percentiles are values of the sample: the smallest with so many at or below it.
+/// Statistics of samples in seconds. Percentiles use the nearest-rank method.
 struct Spread {
   double minimum = 0, p50 = 0, p95 = 0, p99 = 0, mean = 0, cv = 0;  ///< cv: standard deviation / mean
-  double low = 0, high = 0;  ///< the median is between them with a probability of 95 %, if samples are independent; of 6 samples or more
+  double low = 0, high = 0;  ///< 95 % confidence interval of the median, given at least 6 independent samples
   int64_t samples = 0;
 };
-/// At least one sample.
+/// Requires at least one sample.
 Spread summarise(std::vector<double> samples);
 
-/// Why a row cannot be true: it has more than all of a measured peak. `share`: as it is printed, with taps on the padding; `least`:
-/// without them, since kernels may skip those and nothing else. Empty where `least` is at most 1; NaN is not.
+/// Explains why a row that exceeds the measured peak is implausible. `share` is the printed fraction of the peak. `least` excludes filter
+/// taps on padding, the only work that kernels may skip. Returns an empty string if `least` <= 1, which excludes NaN.
 std::string why_mistrusted(double share, double least);
 
-/// With three digits, or those before the point.
+/// Formats with three digits, or more if the integer part needs them.
 std::string three_digits(double value);
 std::string text_of_seconds(double seconds);  ///< "4.04ms"
 

@@ -12,15 +12,11 @@ namespace skewbench::all_reduce {
 template <class T>
 AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count)
     : transport_(transport), placement_(placement), meter_(meter), count_(count), buffer_(transport.memory()), result_(transport.memory()) {
-  REQUIRE(count > 0, "an all-reduce of {} elements: there must be one at least", count);
+  REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
   result_.at_least(count);
-  std::vector<int> others;
-  for (int rank = 0; rank < placement.ranks(); ++rank)
-    if (rank != placement.rank()) others.push_back(rank);
-  connection_ = transport.connect(others);
 }
 
-/// Slices are multiples of a cache line, so that two owners never write one; the last ones may be empty.
+/// Slices are whole cache lines, so two owners never write to the same line. The last slices may be empty.
 template <class T>
 int64_t AllReduce<T>::slice_begin(int worker) const {
   const int64_t n = placement_.workers(), share = round_up((count_ + n - 1) / n, 16);
@@ -43,11 +39,11 @@ void AllReduce<T>::count_bytes() {
   }
 }
 
-/// To each rank its slice of every local worker's vector, straight from there; from each its workers' parts of this rank's.
+/// Sends each rank its slice of every local vector, without packing, and receives this rank's slice of every remote vector.
 template <class T>
 void AllReduce<T>::scatter(const exchange::VectorOf<const T>& source) {
   const int64_t own = slice_begin(placement_.last()) - slice_begin(placement_.first()), size = sizeof(T);
-  std::vector<exchange::Parcel> sends;
+  std::vector<exchange::Message> sends;
   int64_t to_receive = 0;
   received_.clear();
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
@@ -60,30 +56,30 @@ void AllReduce<T>::scatter(const exchange::VectorOf<const T>& source) {
     if (!transport_.reads_in_place(rank, own * size)) to_receive += own * (last - first);
   }
   T* arrival = buffer_.at_least(to_receive);
-  for (exchange::Parcel& parcel : received_)
-    if (!transport_.reads_in_place(parcel.rank, parcel.bytes)) parcel.data = std::exchange(arrival, arrival + own);
-  transport_.begin(connection_, sends, received_, slice_begin(placement_.first_of(1)) * size);
+  for (exchange::Message& message : received_)
+    if (!transport_.reads_in_place(message.rank, message.bytes)) message.data = std::exchange(arrival, arrival + own);
+  transport_.begin(sends, received_);
   transport_.await();
 }
 
-/// This rank's slice of the result to every other one, and theirs.
+/// Sends this rank's slice of the result to all other ranks and receives theirs.
 template <class T>
 void AllReduce<T>::gather() {
-  std::vector<exchange::Parcel> sends, receives;
+  std::vector<exchange::Message> sends, receives;
   const auto slice_of = [&](int rank, int to_or_from) {
     const int64_t begin = slice_begin(placement_.first_of(rank)), end = slice_begin(placement_.first_of(rank + 1));
-    return exchange::Parcel{to_or_from,
-                            result_.data() + begin,
-                            (end - begin) * static_cast<int64_t>(sizeof(T)),
-                            {placement_.first_of(rank), placement_.first_of(to_or_from)}};
+    return exchange::Message{to_or_from,
+                             result_.data() + begin,
+                             (end - begin) * static_cast<int64_t>(sizeof(T)),
+                             {placement_.first_of(rank), placement_.first_of(to_or_from)}};
   };
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
     if (rank == placement_.rank()) continue;
-    const exchange::Parcel mine = slice_of(placement_.rank(), rank), theirs = slice_of(rank, rank);
+    const exchange::Message mine = slice_of(placement_.rank(), rank), theirs = slice_of(rank, rank);
     if (mine.bytes > 0) sends.push_back(mine);
     if (theirs.bytes > 0) receives.push_back(theirs);
   }
-  transport_.begin(connection_, sends, receives, slice_begin(placement_.first_of(1)) * static_cast<int64_t>(sizeof(T)));
+  transport_.begin(sends, receives);
   transport_.await();
   transport_.await_release();
 }
@@ -103,14 +99,14 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
     inputs.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
   }
   if (own > 0) mix::mix<T>(transport_.memory(), inputs, own, result_.data() + begin, 1);
-  if (placement_.ranks() > 1) transport_.await_release();  // the sources
+  if (placement_.ranks() > 1) transport_.await_release();  // the sources may change after this
   const double gathering = MPI_Wtime();
   meter_.seconds.mix += gathering - mixing;
 
   if (placement_.ranks() > 1) gather();
   count_bytes();
   const auto n = static_cast<double>(placement_.workers());
-  meter_.clock.go_round(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);
+  meter_.clock.run_ring_rounds(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);
   meter_.seconds.exchange += MPI_Wtime() - gathering;
   return result_.data();
 }

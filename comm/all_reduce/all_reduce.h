@@ -1,9 +1,8 @@
-// The weighted mean of all workers' vectors, known to every worker, in a fixed order.
+// All-reduce with a fixed summation order: every worker gets the weighted sum of all workers' vectors.
 //
-// Every worker owns one slice of the coordinates. Each worker sends each other one its slice of its vector; the owner sums
-// by ascending worker id in the scalar type with fused multiply-adds (kernels/mix) and sends the result to all: 2 (n-1)/n
-// of a vector per worker, as in a ring all-reduce, but with a sum whose order does not depend on ranks or arrival.
-// MPI_Allreduce would give other bits for every number of ranks.
+// Each worker owns a slice of the coordinates and receives that slice from all others. It sums by ascending worker id, in the scalar type
+// with fused multiply-adds (kernels/mix), and sends the result to all. Each worker sends 2 (n-1)/n of a vector, as in a ring all-reduce.
+// MPI_Allreduce is not used because its result depends on the number of ranks.
 #pragma once
 
 #include <vector>
@@ -19,12 +18,12 @@ namespace skewbench::all_reduce {
 template <class T>
 class AllReduce {
  public:
-  /// Over the first `count` elements of every worker's vector, which lie in the transport's memory. The references must
-  /// outlive it; between calls others may use the transport.
+  /// Reduces the first `count` elements of vectors in the transport's memory. The references must outlive this object. The transport is
+  /// available to other users between calls.
   AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count);
 
-  /// result [count] <- sum_i weight[i] * source(i), weights of all n workers. Collective. The result is one vector per
-  /// rank, in the transport's memory and valid until the next call: workers of a rank read it, nothing is copied.
+  /// Collective. Returns sum_i weight[i] * source(i) over all n workers. The workers of a rank share one result, which is in the
+  /// transport's memory and valid until the next call.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
 
  private:
@@ -37,10 +36,9 @@ class AllReduce {
   const exchange::Placement& placement_;
   exchange::Meter& meter_;
   int64_t count_;
-  int connection_;                          // with all ranks
-  std::vector<exchange::Parcel> received_;  // this rank's slices of the remote workers' vectors, ascending
-  Buffer<T> buffer_;                        // where they lie, if they cannot be read in place
-  Buffer<T> result_;                        // [count]
+  std::vector<exchange::Message> received_;  // this rank's slices of the remote workers' vectors, ascending
+  Buffer<T> buffer_;                         // holds those that cannot be read in place
+  Buffer<T> result_;                         // [count]
 };
 
 /// The same sum for all workers in one process.

@@ -10,7 +10,7 @@
 namespace skewbench::all_reduce {
 namespace {
 
-TEST(AllReduceCuda, EqualsTheOneProcessReferenceToTheBit) {
+TEST(AllReduceCuda, MatchesTheReferenceBitwise) {
   NEEDS_DEVICE();
   device::Queue queue;
   const Memory memory(queue);

@@ -1,4 +1,4 @@
-// The fixed-order all-reduce against one process, bit for bit; what is counted against what a reduce-scatter must send.
+// Tests the all-reduce against its reference, bit for bit, and its byte counts against the formulas.
 // ranks: 1 2 3 5 8
 // full ranks: 1 2 3 4 5 6 7 8
 #include "comm/all_reduce/all_reduce.h"
@@ -35,8 +35,8 @@ void expect_same_bits() {
   }
 }
 
-TEST(AllReduce, FloatEqualsTheOneProcessReferenceToTheBit) { expect_same_bits<float>(); }
-TEST(AllReduce, DoubleEqualsTheOneProcessReferenceToTheBit) { expect_same_bits<double>(); }
+TEST(AllReduce, FloatMatchesTheReferenceBitwise) { expect_same_bits<float>(); }
+TEST(AllReduce, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(); }
 
 TEST(AllReduce, AWorkerSendsTwiceItsVectorLessItsOwnSlices) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
@@ -58,8 +58,8 @@ TEST(AllReduce, AWorkerSendsTwiceItsVectorLessItsOwnSlices) {
   EXPECT_EQ(wire, 4 * (placement.local() * (count - own) + (placement.ranks() - 1) * own));
 }
 
-/// 10,000 workers are 10^8 edges, gigabytes of ledger, for every evaluation.
-TEST(AllReduce, WhatIsNoAlgorithmsFillsNoLedger) {
+/// With 10,000 workers, counting an evaluation's bytes would take 10^8 ledger entries, several gigabytes.
+TEST(AllReduce, UncountedTrafficLeavesTheLedgerEmpty) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
   const exchange::Placement placement(8, communicator.size(), communicator.rank());
   exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};

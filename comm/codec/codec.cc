@@ -32,7 +32,7 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
     words_ += is_raw ? tensor.length * static_cast<int64_t>(sizeof(T)) / 4 : tensor_codec_->words(tensor.length);
     sent += fmt::format(", {} {} {}", tensor.name, tensor.offset, tensor.length);
   }
-  REQUIRE(words_ <= UINT32_MAX, "a message of {} words: its header counts up to {}", words_, UINT32_MAX);
+  REQUIRE(words_ <= UINT32_MAX, "a message of {} words exceeds the limit of {}", words_, UINT32_MAX);
   header_ = {hash(choice.spelling()), hash(sent), static_cast<uint32_t>(words_), 0};
 }
 
@@ -68,12 +68,12 @@ void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) 
 
 template <class T>
 void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) {
-  REQUIRE(std::ssize(message) == words_, "a message of {} words: those of this codec and layout have {}", message.size(), words_);
+  REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(), words_);
   Header header;
   memory_.download(&header, message.data(), sizeof header);
   REQUIRE(header.codec == header_.codec, "a message of another codec: it begins with {:08x}, not {:08x}", header.codec, header_.codec);
   REQUIRE(header.layout == header_.layout, "a message for another layout: {:08x}, not {:08x}", header.layout, header_.layout);
-  REQUIRE(header.words == header_.words, "a damaged message: it has {} words and says {}", words_, header.words);
+  REQUIRE(header.words == header_.words, "a damaged message: it has {} words but its header says {}", words_, header.words);
   REQUIRE(header.round == static_cast<uint32_t>(round), "a message of round {} in round {}", header.round, round);
   for (const Part& part : parts_) {
     const uint32_t* const from = message.data() + part.words_before;
@@ -90,7 +90,7 @@ void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) 
 
 template <class T>
 void Codec<T>::propose(int64_t round, int worker, const T* x, std::span<float> scales) {
-  REQUIRE(std::ssize(scales) == this->scales(), "room for {} scales: there are {}", scales.size(), this->scales());
+  REQUIRE(std::ssize(scales) == this->scales(), "the buffer holds {} scales instead of {}", scales.size(), this->scales());
   float* const own = scales_.at_least(coded_);
   for (int64_t p = 0; p < coded_; ++p) {
     const Part& part = parts_[static_cast<std::size_t>(p)];
@@ -100,11 +100,11 @@ void Codec<T>::propose(int64_t round, int worker, const T* x, std::span<float> s
 }
 
 template <class T>
-void Codec<T>::agree(int64_t round, std::span<const float> of_all) {
+void Codec<T>::agree(int64_t round, std::span<const float> proposals) {
   std::vector<float> largest(static_cast<std::size_t>(coded_));
-  for (std::size_t i = 0; i < of_all.size(); ++i) {
+  for (std::size_t i = 0; i < proposals.size(); ++i) {
     float& so_far = largest[i % largest.size()];
-    if (!(of_all[i] <= so_far) && !std::isnan(so_far)) so_far = of_all[i];  // a NaN stays: that worker has diverged
+    if (!(proposals[i] <= so_far) && !std::isnan(so_far)) so_far = proposals[i];  // propagate the NaN of a diverged worker
   }
   memory_.upload(scales_.at_least(coded_), largest.data(), 4 * coded_);
   agreed_ = round;

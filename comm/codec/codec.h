@@ -1,12 +1,11 @@
-// Workers' vectors as messages of fewer bits, and back: the codecs of kernels/quantize on the wire.
+// Encodes a worker's vector as a compressed message and decodes it, using the kernels of kernels/quantize.
 //
-// MESSAGE, in words of 32 bits: 4 of Header, then the tensors in the layout's order, each as its codec writes it
-// (kernels/quantize). Gaps do not travel. Running statistics, where they are exchanged, travel as they are: they are no sums, and
-// an error in a variance can make it negative. So do all tensors of the codec `none`. The length follows from layout and codec, and
-// is what a message costs; kernels' headers say it to the bit.
+// A message consists of 32-bit words: four for the Header, then the encoded tensors in layout order, without gaps. Running statistics are
+// sent uncompressed, because they are not sums and an error could make a variance negative. Layout and codec determine the length. The
+// headers in kernels/quantize specify each format.
 //
-// Vectors of doubles are rounded to float before they are encoded, but not by `none`. Every message has the same bytes from host and
-// device. What a codec loses is its caller's to keep: comm/compressed does, and sends the messages.
+// Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes. comm/compressed sends
+// the messages and implements error feedback.
 #pragma once
 
 #include <cstdint>
@@ -19,35 +18,34 @@
 
 namespace skewbench::codec {
 
-/// What a message is. A receiver refuses one of another codec, layout, length or round.
+/// Identifies a message. The receiver rejects a mismatch in any field.
 struct Header {
-  uint32_t codec, layout;  ///< hashes of the codec's spelling and of what is sent
-  uint32_t words, round;   ///< of the message, the header included
+  uint32_t codec, layout;  ///< hashes of the codec's spelling and of the transmitted layout
+  uint32_t words, round;   ///< `words` includes the header
 };
 
 template <class T>
 class Codec {
  public:
-  /// For the first `exchanged` elements of vectors with this layout, which lie in `memory`, as messages do: all, or all
-  /// but the running statistics.
+  /// Encodes the first `exchanged` elements of the layout, with or without running statistics. Vectors and messages are in `memory`.
   Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed);
 
-  int64_t words() const { return words_; }  ///< of 32 bits: the length of every message
+  int64_t words() const { return words_; }  ///< the length of every message, in 32-bit words
 
-  /// Decoded numbers count this much: below 1 for a codec that only this makes contractive.
+  /// The factor to apply to decoded values. It is below 1 if the codec needs scaling to be contractive.
   double weight() const { return tensor_codec_ ? tensor_codec_->weight() : 1; }
 
-  /// x to message [words()].
+  /// Encodes x into `message`, which has words() elements.
   void encode(int64_t round, int worker, const T* x, uint32_t* message);
-  /// out <- what the message says; gaps and what is not exchanged are left alone. Refuses what is not a message of this round from
-  /// such a codec. On a device this waits for the message's first words.
+  /// Decodes into `out`, leaving gaps and unexchanged elements untouched. Throws if the header does not match. On a device, reading the
+  /// header synchronises with the host.
   void decode(int64_t round, std::span<const uint32_t> message, T* out);
 
-  /// Where a codec's scale is shared, before encode(): each worker proposes scales() numbers, `of_all` [worker][scales()] are those of all
-  /// workers. 0 for other codecs, which need neither call.
+  /// The number of scales that workers share, or 0. If there are any, call propose() for each worker and then agree() with all proposals,
+  /// [worker][scales()], before encode().
   int64_t scales() const { return tensor_codec_ && tensor_codec_->has_shared_scale() ? coded_ : 0; }
   void propose(int64_t round, int worker, const T* x, std::span<float> scales);
-  void agree(int64_t round, std::span<const float> of_all);
+  void agree(int64_t round, std::span<const float> proposals);
 
  private:
   struct Part {  // a tensor in the message
@@ -60,12 +58,12 @@ class Codec {
   std::unique_ptr<TensorCodec> tensor_codec_;
   Memory memory_;
   uint64_t seed_;
-  int64_t words_, coded_ = 0;  // coded_: the first tensors, which the codec encodes; the others are raw
+  int64_t words_, coded_ = 0;  // coded_: the number of leading tensors that are compressed
   std::vector<Part> parts_;
   Header header_;
-  Buffer<float> rounded_;  // a tensor of doubles as the codec sees it
-  Buffer<float> scales_;   // what the workers agreed on,
-  int64_t agreed_ = -1;    // for this round
+  Buffer<float> rounded_;  // a tensor of doubles, rounded to float
+  Buffer<float> scales_;   // the shared scales
+  int64_t agreed_ = -1;    // the round that they belong to
 };
 
 }  // namespace skewbench::codec

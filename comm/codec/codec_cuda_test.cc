@@ -1,4 +1,4 @@
-// Every codec of the table with vectors and messages on a device: the host's bytes, and the host's numbers out of them.
+// Tests that every codec encodes and decodes on a device exactly as on the host.
 #include "comm/codec/codec.h"
 
 #include "kernels/device/queue.h"
@@ -7,7 +7,7 @@
 namespace skewbench::codec {
 namespace {
 
-TEST(CodecCuda, HasTheHostsBytesAndNumbers) {
+TEST(CodecCuda, MatchesTheHost) {
   NEEDS_DEVICE();
   device::Queue queue;
   const Memory memory(queue);
@@ -23,30 +23,31 @@ TEST(CodecCuda, HasTheHostsBytesAndNumbers) {
   for (const Description& codec : list_codecs()) choices.push_back(codec.name);
   for (const std::string& choice : choices) {
     SCOPED_TRACE(choice);
-    Codec<float> of_host(Choice(choice), layout, layout.size(), Memory(), 5), of_device(Choice(choice), layout, layout.size(), memory, 5);
-    std::vector<uint32_t> want(static_cast<std::size_t>(of_host.words())), got(want.size());
+    Codec<float> host_codec(Choice(choice), layout, layout.size(), Memory(), 5),
+        device_codec(Choice(choice), layout, layout.size(), memory, 5);
+    std::vector<uint32_t> want(static_cast<std::size_t>(host_codec.words())), got(want.size());
     std::vector<float> want_numbers(x.size()), got_numbers(x.size());
-    Buffer<uint32_t> message(memory, of_device.words());
+    Buffer<uint32_t> message(memory, device_codec.words());
     for (const int64_t round : {2, 3}) {
-      std::vector<float> want_scales(static_cast<std::size_t>(of_host.scales())), got_scales(want_scales.size());
-      if (of_host.scales() > 0) {
-        of_host.propose(round, 1, x.data(), want_scales);
-        of_device.propose(round, 1, on_device.data(), got_scales);
+      std::vector<float> want_scales(static_cast<std::size_t>(host_codec.scales())), got_scales(want_scales.size());
+      if (host_codec.scales() > 0) {
+        host_codec.propose(round, 1, x.data(), want_scales);
+        device_codec.propose(round, 1, on_device.data(), got_scales);
         ASSERT_EQ(got_scales, want_scales);
-        for (float& scale : want_scales) scale *= 1.5f;  // another worker's
-        of_host.agree(round, want_scales);
-        of_device.agree(round, want_scales);
+        for (float& scale : want_scales) scale *= 1.5f;  // as if another worker had larger scales
+        host_codec.agree(round, want_scales);
+        device_codec.agree(round, want_scales);
       }
-      of_host.encode(round, 1, x.data(), want.data());
-      of_device.encode(round, 1, on_device.data(), message.data());
+      host_codec.encode(round, 1, x.data(), want.data());
+      device_codec.encode(round, 1, on_device.data(), message.data());
       memory.download(got.data(), message.data(), 4 * std::ssize(got));
       ASSERT_EQ(got, want);
-      of_host.decode(round, want, want_numbers.data());
-      of_device.decode(round, {message.data(), got.size()}, decoded.data());
+      host_codec.decode(round, want, want_numbers.data());
+      device_codec.decode(round, {message.data(), got.size()}, decoded.data());
       memory.download(got_numbers.data(), decoded.data(), 4 * std::ssize(got_numbers));
       ASSERT_TRUE(test_arrays::same_bits(got_numbers, want_numbers));
     }
-    EXPECT_EQ(test_arrays::refusal([&] { of_device.decode(9, {message.data(), got.size()}, decoded.data()); }),
+    EXPECT_EQ(test_arrays::refusal([&] { device_codec.decode(9, {message.data(), got.size()}, decoded.data()); }),
               "a message of round 3 in round 9");
   }
 }

@@ -1,5 +1,4 @@
-// Every codec of the table on one vector of several tensors: lengths counted by hand, the bytes of the kernels' references, what is
-// refused.
+// Tests every codec on a vector of several tensors: message lengths, bytes against the reference kernels, and errors.
 #include "comm/codec/codec.h"
 
 #include "kernels/base/names.h"
@@ -36,7 +35,7 @@ AlignedVector<T> values(const Layout& layout, uint32_t stream) {
 constexpr uint64_t kSeed = 5;
 constexpr int kWorkers = 3;
 
-/// A codec whose workers agree on their scales where it has any.
+/// A codec with test vectors. encode() first agrees on shared scales, if there are any.
 template <class T>
 struct Coded {
   Coded(const char* choice, const Layout& layout, int64_t exchanged) : codec(Choice(choice), layout, exchanged, Memory(), kSeed) {
@@ -58,7 +57,7 @@ struct Coded {
 
 struct Length {
   const char* choice;
-  int64_t without_statistics;  ///< words behind the header
+  int64_t without_statistics;  ///< words after the header
 };
 // Tensors of 1100, 17 and 1 coordinates: 35 + 1 + 1 groups of 32.
 const Length kLengths[] = {
@@ -68,7 +67,7 @@ const Length kLengths[] = {
     {"qsgd:levels=8,norm=two,estimate=contractive", (3 + 1 + 1) + 5 * (35 + 1 + 1)},
     {"ternary", 3 + 2 * (35 + 1 + 1)},
     {"sign", 3 + (35 + 1 + 1)},
-    {"top_k", 2 * (11 + 1 + 1)},              // 1 % of 1100 with indices; one at least
+    {"top_k", 2 * (11 + 1 + 1)},              // 1 % of 1100 with indices; at least one
     {"top_k:share=0.29", 2 * (319 + 4 + 1)},  // 0.29 * 17 = 4.93
     {"random_k", 11 + 1 + 1},
     {"random_k:estimate=unbiased,share=1", 1100 + 17 + 1},
@@ -88,14 +87,14 @@ TEST(Codec, MessagesAreAsLongAsCountedByHand) {
     EXPECT_NE(std::find(counted.begin(), counted.end(), codec.name), counted.end()) << codec.name;
 }
 
-/// What `ternary` proposes for a tensor.
+/// The scale that `ternary` proposes for a tensor.
 float scale_of(std::span<const float> x) {
   float scale;
   quantize::run_ref(quantize::TernaryScale{{std::ssize(x), 2.5f}, x.data(), &scale});
   return scale;
 }
 
-/// What each codec must say of a tensor, by the plain loops of kernels/quantize; `largest`: of all workers' scales.
+/// Encodes a tensor with the reference kernels. `largest` is the maximum of all workers' scales.
 std::vector<uint32_t> reference(const std::string& name, const Draws& draws, std::span<const float> x, float largest) {
   using namespace quantize;
   const int64_t count = std::ssize(x), k = std::max<int64_t>(1, count / 100);
@@ -124,9 +123,9 @@ std::vector<uint32_t> reference(const std::string& name, const Draws& draws, std
     std::memcpy(values + k, indices.data(), 4 * indices.size());
     words = 2 * k;
   } else if (name == "random_k") {
-    Draws of_all = draws;
-    of_all.worker = 0;
-    run_ref(RandomK{{count, k}, of_all, indices.data()});
+    Draws shared_draws = draws;
+    shared_draws.worker = 0;
+    run_ref(RandomK{{count, k}, shared_draws, indices.data()});
     run_ref(Gather{{count, k}, indices.data(), x.data(), 1, values});
     words = k;
   }
@@ -160,7 +159,7 @@ void expect_references() {
     }
   }
 }
-TEST(Codec, HasTheReferencesBytes) { expect_references<float>(); }
+TEST(Codec, MatchesTheReference) { expect_references<float>(); }
 TEST(Codec, SeesDoublesRoundedToFloat) { expect_references<double>(); }
 
 TEST(Codec, DecodesWhereTheLayoutHasTensorsAndNowhereElse) {
@@ -190,7 +189,7 @@ TEST(Codec, DecodesWhereTheLayoutHasTensorsAndNowhereElse) {
   }
 }
 
-TEST(Codec, ADamagedOrForeignMessageIsRefused) {
+TEST(Codec, ADamagedOrForeignMessageIsRejected) {
   const Layout layout = example();
   Layout other = example();
   other.add("variance", TensorKind::running_statistic, 5, 1);
@@ -199,22 +198,22 @@ TEST(Codec, ADamagedOrForeignMessageIsRefused) {
     Coded<float> coded(codec.name.c_str(), layout, layout.statistics_begin());
     const auto message = coded.encode(6, 0);
     std::vector<float> out(static_cast<std::size_t>(layout.size()));
-    const auto said = [&](int64_t round, std::span<const uint32_t> of) {
+    const auto error_of = [&](int64_t round, std::span<const uint32_t> of) {
       return refusal([&] { coded.codec.decode(round, of, out.data()); });
     };
-    EXPECT_EQ(said(6, message), "nothing was refused");
-    EXPECT_EQ(said(7, message), "a message of round 6 in round 7");
-    EXPECT_NE(said(6, std::span(message).first(message.size() - 1)).find("those of this codec and layout have"), std::string::npos);
+    EXPECT_EQ(error_of(6, message), "nothing was refused");
+    EXPECT_EQ(error_of(7, message), "a message of round 6 in round 7");
+    EXPECT_NE(error_of(6, std::span(message).first(message.size() - 1)).find("this codec and layout need"), std::string::npos);
     for (std::size_t word = 0; word < 4; ++word) {
       auto damaged = message;
       damaged[word] ^= 1u << 9;
-      EXPECT_NE(said(6, damaged), "nothing was refused") << "word " << word;
+      EXPECT_NE(error_of(6, damaged), "nothing was refused") << "word " << word;
     }
     for (const Description& another : list_codecs()) {
       if (another.name == codec.name) continue;
       auto foreign = Coded<float>(another.name.c_str(), layout, layout.statistics_begin()).encode(6, 0);
       foreign.resize(message.size());
-      EXPECT_NE(said(6, foreign).find("a message of another codec"), std::string::npos) << another.name;
+      EXPECT_NE(error_of(6, foreign).find("a message of another codec"), std::string::npos) << another.name;
     }
   }
   const auto foreign = Coded<float>("sign", other, other.size()).encode(6, 0);
@@ -233,7 +232,7 @@ TEST(Codec, ScalesAreAgreedOnBeforeTheyAreUsed) {
   std::vector<uint32_t> message(static_cast<std::size_t>(coded.codec.words()));
   EXPECT_EQ(refusal([&] { coded.codec.encode(1, 2, coded.x[2].data(), message.data()); }),
             "worker 2 encodes round 1 before the workers agreed on its scales");
-  coded.x[1][3] = std::nanf("");  // a diverged worker shows in everybody's message, whatever its place
+  coded.x[1][3] = std::nanf("");  // one diverged worker must affect every worker's message
   const auto diverged = coded.encode(1, 0);
   std::vector<float> out(static_cast<std::size_t>(layout.size()));
   coded.codec.decode(1, diverged, out.data());
@@ -255,7 +254,7 @@ TEST(CodecChoice, FeedbackWhereItConverges) {
   EXPECT_EQ(Choice("top_k:share=1e-3,feedback=auto").spelling(), "top_k:share=0.001");
 }
 
-TEST(CodecChoice, RefusesWhatItCannotBe) {
+TEST(CodecChoice, RejectsInvalidSpecifications) {
   EXPECT_NE(refusal([] { Choice("topk"); }).find("did you mean 'top_k'"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("none:levels=7"); }).find("none has no parameters"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("qsgd:bucket=100"); }).find("buckets of 100 coordinates: it must be a positive multiple of 32"),
@@ -264,8 +263,8 @@ TEST(CodecChoice, RefusesWhatItCannotBe) {
   EXPECT_NE(refusal([] { Choice("top_k:share=0"); }).find("(0, 1]"), std::string::npos);
 }
 
-/// What the contractive estimate is for: E ||w Q(x) - x||^2 < ||x||^2, where the unbiased one has several times ||x||^2.
-TEST(CodecChoice, ContractiveEstimatesAre) {
+/// The contractive estimate has E ||w Q(x) - x||^2 < ||x||^2. The error of the unbiased one is several times ||x||^2.
+TEST(CodecChoice, ContractiveEstimatesReduceTheError) {
   Layout layout;
   layout.add("weight", TensorKind::weight, 1, 512);
   const auto error = [&](const char* choice) {

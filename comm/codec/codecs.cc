@@ -17,13 +17,13 @@ namespace {
 using namespace quantize;
 
 const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
-                             "right on average; or smaller, so that what was not sent shrinks: for error feedback and choco"};
+                             "Scaling of the estimate; error feedback and choco need contractive"};
 
-void require(const std::string& objection, const char* codec) { REQUIRE(objection.empty(), "--codec {}: {}", codec, objection); }
+void require(const std::string& objection, const char* codec) { REQUIRE(objection.empty(), "codec {}: {}", codec, objection); }
 
-class OfQsgd : public TensorCodec {
+class QsgdCodec : public TensorCodec {
  public:
-  explicit OfQsgd(const Parameters& p)
+  explicit QsgdCodec(const Parameters& p)
       : bucket_(p.count("bucket")), levels_(static_cast<int32_t>(std::min<int64_t>(p.count("levels"), 1 << 20))),
         norm_(p.word("norm") == "two" ? Norm::two : Norm::maximum), is_contractive_(p.word("estimate") == "contractive") {
     require(why_not(problem(1)), "qsgd");
@@ -37,8 +37,8 @@ class OfQsgd : public TensorCodec {
   }
 
   bool is_contractive() const override { return is_contractive_; }
-  // 1 / (1 + w), E ||Q(x) - x||^2 <= w ||x||^2 for each bucket, as epfml/ChocoSGD has it. A shorter bucket and the maximum norm have
-  // no larger w.
+  // 1 / (1 + w), where E ||Q(x) - x||^2 <= w ||x||^2 for each bucket, as in epfml/ChocoSGD. The bound also holds for shorter buckets and
+  // for the maximum norm.
   double weight() const override {
     const double d = double(bucket_), s = levels_;
     return is_contractive_ ? 1 / (1 + std::min(d / (s * s), std::sqrt(d) / s)) : 1;
@@ -52,9 +52,9 @@ class OfQsgd : public TensorCodec {
   bool is_contractive_;
 };
 
-class OfTernary : public TensorCodec {
+class TernaryCodec : public TensorCodec {
  public:
-  explicit OfTernary(const Parameters& p) : clip_(static_cast<float>(p.number("clip"))) { require(why_not(problem(1)), "ternary"); }
+  explicit TernaryCodec(const Parameters& p) : clip_(static_cast<float>(p.number("clip"))) { require(why_not(problem(1)), "ternary"); }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     if (limit_.size() == 0) limit_ = Buffer<float>(t.memory, 1);
@@ -74,9 +74,9 @@ class OfTernary : public TensorCodec {
   Buffer<float> limit_;  // this worker's own scale
 };
 
-class OfSign : public TensorCodec {
+class SignCodec : public TensorCodec {
  public:
-  explicit OfSign(const Parameters&) {}
+  explicit SignCodec(const Parameters&) {}
   int64_t words(int64_t count) const override { return ScaledSign{count}.message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message});
@@ -86,14 +86,14 @@ class OfSign : public TensorCodec {
   }
 };
 
-/// As the sources count: the whole part of the share, but one at least.
+/// Rounds k down, to a minimum of 1, as the original implementations do.
 Sparse part(double share, int64_t count) { return {count, std::max<int64_t>(1, static_cast<int64_t>(share * double(count)))}; }
 float* values(uint32_t* message) { return reinterpret_cast<float*>(message); }
 const float* values(const uint32_t* message) { return reinterpret_cast<const float*>(message); }
 
-class OfTopK : public TensorCodec {
+class TopKCodec : public TensorCodec {
  public:
-  explicit OfTopK(const Parameters& p) : share_(p.number("share")) {}
+  explicit TopKCodec(const Parameters& p) : share_(p.number("share")) {}
   int64_t words(int64_t count) const override { return 2 * part(share_, count).k; }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
@@ -110,10 +110,10 @@ class OfTopK : public TensorCodec {
   double share_;
 };
 
-/// All workers take the same coordinates of a round, so that the indices need not travel.
-class OfRandomK : public TensorCodec {
+/// All workers select the same coordinates in a round, so the indices are not sent.
+class RandomKCodec : public TensorCodec {
  public:
-  explicit OfRandomK(const Parameters& p) : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
+  explicit RandomKCodec(const Parameters& p) : share_(p.number("share")), is_contractive_(p.word("estimate") == "contractive") {}
   int64_t words(int64_t count) const override { return part(share_, count).k; }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
@@ -126,15 +126,15 @@ class OfRandomK : public TensorCodec {
   bool is_contractive() const override { return is_contractive_; }
 
  private:
-  /// Drawn once a round, not for every message: it costs a pass over all coordinates.
+  /// Draws the indices once per round, because this costs a pass over all coordinates.
   const int32_t* indices(const Tensor& t) {
     auto& [round, buffer] = drawn_.try_emplace(t.draws.first, -1, Buffer<int32_t>(t.memory)).first->second;
     if (round == t.draws.step) return buffer.data();
     round = t.draws.step;
     const Sparse problem = part(share_, t.count);
-    Draws of_all = t.draws;
-    of_all.worker = 0;
-    run(t.memory, RandomK{problem, of_all, buffer.at_least(problem.k)});
+    Draws shared_draws = t.draws;
+    shared_draws.worker = 0;
+    run(t.memory, RandomK{problem, shared_draws, buffer.at_least(problem.k)});
     return buffer.data();
   }
   double share_;
@@ -147,37 +147,36 @@ std::unique_ptr<TensorCodec> make(const Parameters& parameters) {
   return std::make_unique<Codec>(parameters);
 }
 
-struct Line {
+struct CodecEntry {
   Description description;
   std::unique_ptr<TensorCodec> (*make)(const Parameters&);
 };
 
-const std::vector<Line>& table() {
-  static const std::vector<Line> lines = [] {
-    const Parameter share = {"share", "0.01", "(0, 1]", "of a tensor's coordinates, rounded down, but one at least"};
+const std::vector<CodecEntry>& table() {
+  static const std::vector<CodecEntry> lines = [] {
+    const Parameter share = {"share", "0.01", "(0, 1]", "Fraction of each tensor to send, rounded down to at least one coordinate"};
     Parameter contractive = kUnbiased;
     contractive.standard = "contractive";
-    std::vector<Line> all = {
-        {{"none", "numbers as they are", {}}, nullptr},
+    std::vector<CodecEntry> all = {
+        {{"none", "No compression", {}}, nullptr},
         {{"qsgd",
-          "levels of a bucket's norm, rounded at random (Alistarh et al., 2017)",
-          {{"levels", "7", "1 ..", "above zero; 2^q - 1 take q + 1 bits"},
-           {"bucket", "512", "32 ..", "neighbours that share a norm, a multiple of 32"},
-           {"norm", "maximum", "maximum | two", "of a bucket"},
+          "Stochastic quantisation relative to each bucket's norm (Alistarh et al., 2017)",
+          {{"levels", "7", "1 ..", "Number of positive levels; 2^q - 1 levels take q + 1 bits"},
+           {"bucket", "512", "32 ..", "Consecutive coordinates that share a norm, a multiple of 32"},
+           {"norm", "maximum", "maximum | two", "Norm of a bucket"},
            kUnbiased}},
-         make<OfQsgd>},
+         make<QsgdCodec>},
         {{"ternary",
-          "-1, 0 or 1 times a scale that all workers share, rounded at random (TernGrad, Wen et al., 2017)",
-          {{"clip", "2.5", "[0, inf)", "standard deviations at which a tensor is clipped; 0: nowhere"}}},
-         make<OfTernary>},
-        {{"sign", "one bit a coordinate and the mean magnitude (Karimireddy et al., 2019)", {}}, make<OfSign>},
-        {{"top_k", "the coordinates of largest magnitude, with their indices (Stich et al., 2018)", {share}}, make<OfTopK>},
-        {{"random_k", "coordinates drawn at random, the same ones on all workers (Stich et al., 2018)", {share, contractive}},
-         make<OfRandomK>}};
-    for (Line& line : all)
+          "Stochastic rounding to -1, 0 or 1 times a shared scale (TernGrad, Wen et al., 2017)",
+          {{"clip", "2.5", "[0, inf)", "Clipping threshold in standard deviations; 0 disables clipping"}}},
+         make<TernaryCodec>},
+        {{"sign", "One bit per coordinate, plus the mean magnitude (Karimireddy et al., 2019)", {}}, make<SignCodec>},
+        {{"top_k", "The coordinates of largest magnitude, with their indices (Stich et al., 2018)", {share}}, make<TopKCodec>},
+        {{"random_k", "Random coordinates, the same on all workers (Stich et al., 2018)", {share, contractive}}, make<RandomKCodec>}};
+    for (CodecEntry& line : all)
       if (line.make)
         line.description.parameters.push_back(
-            {"feedback", "auto", "auto | on | off", "what was not sent is added to the next vector; auto: where that converges"});
+            {"feedback", "auto", "auto | on | off", "Error feedback; auto enables it for contractive codecs"});
     return all;
   }();
   return lines;
@@ -187,7 +186,7 @@ const std::vector<Line>& table() {
 
 std::vector<Description> list_codecs() {
   std::vector<Description> all;
-  for (const Line& line : table()) all.push_back(line.description);
+  for (const CodecEntry& line : table()) all.push_back(line.description);
   return all;
 }
 
@@ -205,14 +204,14 @@ Choice::Choice(std::string_view text) {
     has_feedback_ = feedback == "on" || (feedback == "auto" && is_contractive_);
     return;
   }
-  fail_unknown("--codec", name, known);
+  fail_unknown("codec", name, known);
 }
 
 std::string Choice::objection() const {
   if (is_contractive_) return "";
   return fmt::format(
-      "--codec {} is not contractive: what it does not send can grow from step to step where it is kept, and training diverge; sign, "
-      "top_k, random_k and qsgd:estimate=contractive are",
+      "codec {} is not contractive, so its accumulated error can grow and training can diverge; use sign, top_k, random_k or "
+      "qsgd:estimate=contractive",
       spelling());
 }
 

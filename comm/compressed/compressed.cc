@@ -12,7 +12,7 @@ Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& cho
                           int64_t exchanged, uint64_t seed, int listener)
     : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged), listener_(listener),
       decoded_(exchange.memory(), exchanged) {
-  REQUIRE(exchange.topology().lanes == 1, "--codec {} sends whole vectors, and {} has a graph for every {}th coordinate", choice.spelling(),
+  REQUIRE(exchange.topology().lanes == 1, "codec {} sends whole vectors, but {} splits them over {} graphs", choice.spelling(),
           exchange.topology().name, exchange.topology().lanes);
   channel_ = exchange.open(
       {.name = "compressed", .element_bytes = 4, .bound = codec_.words(), .fixed_length = listener < 0, .is_read_in_place = true});
@@ -42,7 +42,7 @@ void Compressed<T>::agree(const exchange::VectorOf<const T>& given) {
 
 template <class T>
 void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source) {
-  exchange_.release();  // others may still read the last messages, if nobody here has added them up
+  exchange_.release();  // without a call to add(), other ranks may still be reading the last messages
   phase_ = phase;
   round_ = exchange_.rounds();
   const exchange::Placement& placement = exchange_.placement();
@@ -62,12 +62,12 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
   exchange_.run(phase, {channel_});
 }
 
-/// Each message is decoded once on this rank, for all who add it up.
+/// Decodes each message once for all its receivers on this rank.
 template <class T>
 void Compressed<T>::add(const std::vector<Sum>& sums) {
   const exchange::Placement& placement = exchange_.placement();
   const double start = MPI_Wtime();
-  double seconds = 0;  // of decoding
+  double seconds = 0;  // spent decoding
   for (int from = 0; from < placement.workers(); ++from) {
     bool is_decoded = false;
     const auto add_to = [&](int i) {
@@ -76,8 +76,7 @@ void Compressed<T>::add(const std::vector<Sum>& sums) {
         const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), from);
         if (at == row.worker.end() || *at != from) continue;
         const exchange::Slice slice = from == i ? exchange::Slice{message(i), codec_.words()} : exchange_.received(channel_, from, i);
-        REQUIRE(!slice.lost(), "sums of compressed vectors have no rule for lost messages, and worker {} lost the one of worker {}", i,
-                from);
+        REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}", i, from);
         const double decoding = MPI_Wtime();
         if (!is_decoded) codec_.decode(round_, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, decoded_.data());
         seconds += MPI_Wtime() - decoding;

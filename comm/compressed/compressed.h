@@ -1,12 +1,12 @@
-// What workers tell each other of their vectors in few bits: a codec (comm/codec), what it did not say, and a round of messages.
+// Exchanges vectors compressed by a codec (comm/codec), with optional error feedback. kept_i is the residual.
 //
 //   p_i = kept_i + x_i,  q_i = C(p_i),  kept_i <- p_i - q_i        with error feedback; otherwise q_i = C(x_i)
 //   out_i <- out_i + sum_j w_ij q_j                                over i itself and its in-neighbours, by ascending worker id
 //
 // Error feedback: Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes", ICML
 // 2019, algorithm 1. q_i + kept_i = p_i to half a unit in the last place of kept_i, and exactly for top_k and random_k.
-// With every out_i of a complete graph and weights 1/n it is the mean of all (all_reduce_sgd); with a vector's change since the last
-// round it keeps sum_j w_ij x_j up to date on few bits (choco).
+// With a complete graph and weights 1/n, the sum is the global mean (all_reduce_sgd). Applied to each vector's change since the last round,
+// it keeps sum_j w_ij x_j up to date (choco).
 #pragma once
 
 #include <vector>
@@ -20,16 +20,16 @@ namespace skewbench::compressed {
 template <class T>
 class Compressed {
  public:
-  /// For the first `exchanged` elements of vectors with this layout. With error feedback, kept_i is declared in the exchange's state.
-  /// Refuses topologies of several lanes. A `listener` is a worker who sends nothing, because nobody adds up what it would say but itself.
+  /// Compresses the first `exchanged` elements of vectors with this layout. With error feedback, declares kept_i in the exchange's state.
+  /// Rejects topologies with several lanes. The `listener`, if any, is a worker that receives but does not send.
   Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout, int64_t exchanged,
              uint64_t seed, int listener = -1);
 
-  /// One round over the graph of `phase` mod period: the message of every local worker to its receivers. Collective. Where the codec's
-  /// scales are shared, they are gathered from all workers first, whatever the graph.
+  /// Collective. Encodes and sends every local worker's vector on the graph of `phase` mod period. Shared scales are first gathered from
+  /// all workers, regardless of the graph.
   void run(int64_t phase, const exchange::VectorOf<const T>& source);
 
-  /// out(i) += sum_j w_ij q_j for every local worker i whose row is not empty, with the messages of the last round; once after it.
+  /// add() computes out(i) += sum_j w_ij q_j for every local worker i with a non-empty row. Call it once after run().
   struct Sum {
     const topology::MixingMatrix& weights;
     exchange::VectorOf<T> out;
@@ -45,9 +45,9 @@ class Compressed {
   codec::Codec<T> codec_;
   int64_t exchanged_, round_ = 0, phase_ = 0;
   int listener_;
-  int channel_, kept_ = -1;                 // handles; no error feedback: -1
+  int channel_, kept_ = -1;                 // handles; kept_ is -1 without error feedback
   std::vector<Buffer<uint32_t>> messages_;  // [local worker]
-  Buffer<T> decoded_;                       // one at a time
+  Buffer<T> decoded_;                       // holds one message at a time
 };
 
 /// run() and add() for all workers in one process. kept: empty without error feedback.

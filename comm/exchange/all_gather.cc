@@ -7,7 +7,7 @@ namespace skewbench::exchange {
 std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const Placement& placement, Meter& meter,
                                         const std::vector<std::byte>& local, int64_t record_bytes) {
   REQUIRE(record_bytes > 0 && placement.workers() <= INT_MAX / record_bytes,
-          "{} workers gather {} bytes each; MPI places at most {} in all", placement.workers(), record_bytes, INT_MAX);
+          "{} workers gather {} bytes each; MPI supports at most {} in total", placement.workers(), record_bytes, INT_MAX);
   const auto size = static_cast<int>(record_bytes);
   REQUIRE(std::ssize(local) == placement.local() * record_bytes, "rank {} gathers {} bytes for {} workers of {} bytes each",
           placement.rank(), local.size(), placement.local(), record_bytes);
@@ -25,7 +25,7 @@ std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const 
     for (int rank = 0; rank < placement.ranks(); ++rank)
       if (rank != placement.rank()) meter.ledger.on(from, placement.first_of(rank)).wire += record_bytes;
   }
-  meter.clock.go_round(communicator, placement.workers() - 1, static_cast<double>(record_bytes));
+  meter.clock.run_ring_rounds(communicator, placement.workers() - 1, static_cast<double>(record_bytes));
   return all;
 }
 

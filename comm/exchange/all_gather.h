@@ -1,5 +1,5 @@
-// One small record per worker, known to every rank afterwards, in worker order: losses, votes, push-sum weights, knobs.
-// What an algorithm decides from them is therefore the same on every rank, whatever the placement.
+// Gathers one small record per worker on every rank, in worker order: losses, votes, push-sum weights. Decisions based on these records are
+// therefore the same on every rank, for any placement.
 #pragma once
 
 #include <type_traits>
@@ -11,8 +11,8 @@
 
 namespace skewbench::exchange {
 
-/// Bytes of the records of this rank's workers in worker order -> bytes of all workers' records.
-/// Counts a record as payload from each worker to each other one, and as wire once per remote rank.
+/// Collective. Takes the records of the local workers and returns those of all workers, both in worker order. Each record counts as payload
+/// to every other worker, and as wire bytes once per remote rank.
 std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const Placement& placement, Meter& meter,
                                         const std::vector<std::byte>& local, int64_t record_bytes);
 

@@ -1,5 +1,5 @@
-// main() of a *_cuda_mpi_test.cc: every rank has the GPU with its number on its host, modulo their number, as in training. NCCL
-// connects no two ranks that share one.
+// main() for *_cuda_mpi_test.cc. As in training, each rank selects the GPU with its host-local rank, modulo the number of GPUs. NCCL cannot
+// connect ranks that share a GPU.
 #pragma once
 
 #include "comm/exchange/mpi_test_main.h"

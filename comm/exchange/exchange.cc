@@ -1,3 +1,5 @@
+// Moves one round of messages between workers. start() passes those that leave this rank to the transport, await() and end() wait for
+// incoming ones, and received() returns a message from a local or remote sender.
 #include "comm/exchange/exchange.h"
 
 #include <algorithm>
@@ -11,13 +13,13 @@ namespace skewbench::exchange {
 
 namespace {
 
-const std::byte kNothing{};  // where an empty message points: its own memory may have no address, which would say lost
+const std::byte kEmptyMessage{};  // the address of empty messages, because null means lost
 
 std::size_t position_of(const std::vector<int>& ranks, int rank) {
   return static_cast<std::size_t>(std::lower_bound(ranks.begin(), ranks.end(), rank) - ranks.begin());
 }
 
-/// For a report: an edge of the graph between a neighbour and this rank, where what travels belongs to no edge alone.
+/// Returns any edge between this rank and `rank`. It labels metadata messages in hang reports.
 topology::Edge edge_with(const PhasePlan& phase, int lanes, int rank, bool is_sent) {
   for (int lane = 0; lane < lanes; ++lane) {
     const ChannelPlan& plan = phase.channel(Addressing::per_worker, lane);
@@ -25,37 +27,28 @@ topology::Edge edge_with(const PhasePlan& phase, int lanes, int rank, bool is_se
     const auto at = std::ranges::lower_bound(crossings, rank, {}, &Crossing::remote_rank);
     if (at != crossings.end() && at->remote_rank == rank) return {at->from, at->to};
   }
-  const topology::Edge other_way = edge_with(phase, lanes, rank, !is_sent);
-  return {other_way.to, other_way.from};
+  const topology::Edge reversed = edge_with(phase, lanes, rank, !is_sent);
+  return {reversed.to, reversed.from};
 }
 
 }  // namespace
 
-Exchange::Exchange(const Communicator& communicator, const Placement& placement, const topology::Topology& topology, Meter& meter,
-                   StateTable& state)
-    : Exchange(make_transport(communicator, Memory(), "mpi"), placement, topology, meter, state) {}
-
 Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology, Meter& meter,
                    StateTable& state)
-    : transport_(std::move(transport)), of_records_(memory().on_device() ? make_transport(communicator(), Memory(), "mpi") : nullptr),
+    : transport_(std::move(transport)), host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), "mpi") : nullptr),
       placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter), state_(state),
       rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
   uint64_t hash = 0;
   for (const topology::Graph& graph : topology.graphs) hash = hash * 31 + fingerprint(std::as_bytes(std::span(graph.edges())));
-  uint64_t lowest = 0, highest = 0;
-  MPI_CALL(MPI_Allreduce(&hash, &lowest, 1, MPI_UINT64_T, MPI_MIN, communicator().handle()));
-  MPI_CALL(MPI_Allreduce(&hash, &highest, 1, MPI_UINT64_T, MPI_MAX, communicator().handle()));
-  REQUIRE(lowest == highest, "the ranks disagree about the edges of topology {}", topology.name);
+  REQUIRE(is_same_on_all_ranks(communicator(), hash), "the ranks disagree about the edges of topology {}", topology.name);
 }
-
-Exchange::~Exchange() = default;
 
 int Exchange::open(Channel channel) {
   REQUIRE(channel.lane >= 0 && channel.lane < topology_.lanes, "channel {} is on lane {} of {}", channel.name, channel.lane,
           topology_.lanes);
-  REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} is bound to {} elements of {} bytes", channel.name, channel.bound,
+  REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} cannot carry {} elements of {} bytes", channel.name, channel.bound,
           channel.element_bytes);
-  Open opened;
+  ChannelState opened;
   opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
   opened.spec = std::move(channel);
   channels_.push_back(std::move(opened));
@@ -63,16 +56,16 @@ int Exchange::open(Channel channel) {
 }
 
 const PhasePlan& Exchange::phase_plan(int64_t phase) {
-  const auto of_period = static_cast<int>(phase % topology_.period);
-  auto& plan = phases_[static_cast<std::size_t>(of_period)];
-  if (!plan) plan = std::make_unique<PhasePlan>(host(), placement_, topology_, of_period);
+  const auto phase_index = static_cast<int>(phase % topology_.period);
+  auto& plan = phases_[static_cast<std::size_t>(phase_index)];
+  if (!plan) plan = std::make_unique<PhasePlan>(placement_, topology_, phase_index);
   return *plan;
 }
 
 void Exchange::post(int handle, int worker, Slice slice) { post(handle, worker, worker, slice); }
 
 void Exchange::post(int handle, int from, int to, Slice slice) {
-  Open& channel = channels_[static_cast<std::size_t>(handle)];
+  ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
   REQUIRE(placement_.hosts(from), "worker {} posts on channel {} but is not hosted by rank {}", from, channel.spec.name,
           communicator().rank());
   REQUIRE(channel.spec.fixed_length ? slice.count == channel.spec.bound : slice.count <= channel.spec.bound,
@@ -80,12 +73,12 @@ void Exchange::post(int handle, int from, int to, Slice slice) {
           channel.spec.fixed_length ? "" : "at most ", channel.spec.bound);
   REQUIRE(slice.count >= 0 && (slice.count == 0 || !slice.lost()), "worker {} posts {} elements from {} on channel {}", from, slice.count,
           slice.data, channel.spec.name);
-  if (slice.count == 0) slice.data = &kNothing;
+  if (slice.count == 0) slice.data = &kEmptyMessage;
   channel.posts.push_back({from, to, slice});
 }
 
-/// The posts become the messages of this round; a worker with a receiver and without a message is an error.
-void Exchange::take_posts(Open& channel) {
+/// Makes the posted slices the messages of this round. Throws if a worker with receivers has not posted.
+void Exchange::take_posts(ChannelState& channel) {
   const topology::Graph& graph = *channel.plan->graph;
   const bool per_worker = channel.spec.addressing == Addressing::per_worker;
   channel.sent.assign(per_worker ? static_cast<std::size_t>(placement_.local()) : graph.edges().size(), Slice{});
@@ -100,17 +93,17 @@ void Exchange::take_posts(Open& channel) {
     for (const int to : graph.out(from)) {
       REQUIRE(!sent(channel, from, to).lost(), "worker {} has no message for {} on channel {} in round {}", from, to, channel.spec.name,
               channel.round);
-      if (per_worker) break;  // it is the same for all
+      if (per_worker) break;  // one message serves all receivers
     }
 }
 
-const Slice& Exchange::sent(const Open& channel, int from, int to) const {
+const Slice& Exchange::sent(const ChannelState& channel, int from, int to) const {
   const bool per_worker = channel.spec.addressing == Addressing::per_worker;
   const int at = per_worker ? from - placement_.first() : channel.plan->graph->edge_index(from, to);
   return channel.sent[static_cast<std::size_t>(at)];
 }
 
-void Exchange::count_bytes(Open& channel) {
+void Exchange::count_bytes(ChannelState& channel) {
   const ChannelPlan& plan = *channel.plan;
   const int64_t size = channel.spec.element_bytes, length_bytes = channel.spec.fixed_length ? 0 : sizeof(int64_t);
   if (plan.payload.empty()) {
@@ -125,32 +118,30 @@ void Exchange::count_bytes(Open& channel) {
     plan.wire[i]->wire += sent(channel, plan.outgoing[i].from, plan.outgoing[i].to).count * size + length_bytes;
 }
 
-/// Of the messages whose length only their sender knows: a round of its own before them, with one list for each neighbour.
+/// Sends the lengths of variable-length messages in a preliminary round, one list per neighbouring rank.
 void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& channels) {
   std::vector<std::vector<int64_t>> to_send(phase.neighbours().size()), to_receive(to_send.size());
   const auto at = [&](int rank) { return position_of(phase.neighbours(), rank); };
-  std::vector<Open*> variable;
+  std::vector<ChannelState*> variable;
   for (const int handle : channels)
-    if (Open& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length) variable.push_back(&channel);
+    if (ChannelState& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length) variable.push_back(&channel);
   if (variable.empty()) return;
-  int64_t longest = 0;
-  for (const Open* channel : variable) {
+  for (const ChannelState* channel : variable) {
     for (const auto& [rank, from, to] : channel->plan->outgoing) to_send[at(rank)].push_back(sent(*channel, from, to).count);
     for (const Crossing& crossing : channel->plan->incoming) to_receive[at(crossing.remote_rank)].push_back(0);
-    longest += std::ssize(channel->plan->graph->edges()) * static_cast<int64_t>(sizeof(int64_t));
   }
-  std::vector<Parcel> sends, receives;
-  const auto add = [&](std::vector<Parcel>& parcels, std::size_t i, std::vector<int64_t>& lengths) {
+  std::vector<Message> sends, receives;
+  const auto add = [&](std::vector<Message>& messages, std::size_t i, std::vector<int64_t>& lengths) {
     const int rank = phase.neighbours()[i];
-    const topology::Edge edge = edge_with(phase, topology_.lanes, rank, /*is_sent=*/&parcels == &sends);
-    if (!lengths.empty()) parcels.push_back({rank, lengths.data(), std::ssize(lengths) * static_cast<int64_t>(sizeof(int64_t)), edge});
+    const topology::Edge edge = edge_with(phase, topology_.lanes, rank, /*is_sent=*/&messages == &sends);
+    if (!lengths.empty()) messages.push_back({rank, lengths.data(), std::ssize(lengths) * static_cast<int64_t>(sizeof(int64_t)), edge});
   };
   for (std::size_t i = 0; i < to_send.size(); ++i) add(sends, i, to_send[i]), add(receives, i, to_receive[i]);
-  host().begin(phase.connection(), sends, receives, longest);
+  host().begin(sends, receives);
   host().await();
   host().await_release();
   std::vector<std::size_t> next(to_receive.size());
-  for (Open* channel : variable) {
+  for (ChannelState* channel : variable) {
     for (std::size_t i = 0; i < channel->arrived.size(); ++i) {
       const std::size_t neighbour = at(channel->plan->incoming[i].remote_rank);
       int64_t& count = channel->arrived[i].count = to_receive[neighbour][next[neighbour]++];
@@ -173,40 +164,40 @@ void Exchange::repeat(int64_t round, int64_t phase, const std::vector<int>& chan
   end();
 }
 
-void Exchange::start(int64_t round, int64_t of_period, const std::vector<int>& channels) {
+void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>& channels) {
   const double start = MPI_Wtime();
-  REQUIRE(channels_under_way_.empty(), "round {} begins before the last one ended", round);
+  REQUIRE(active_channels_.empty(), "round {} begins before the last one ended", round);
   release();
-  const PhasePlan& phase = phase_plan(of_period);
+  const PhasePlan& phase = phase_plan(phase_index);
   for (const int handle : channels) {
-    Open& channel = channels_[static_cast<std::size_t>(handle)];
+    ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
     channel.round = round;
     channel.plan = &phase.channel(channel.spec.addressing, channel.spec.lane);
     channel.arrived.assign(channel.plan->incoming.size(), Slice{nullptr, channel.spec.bound});
     take_posts(channel);
   }
-  channels_under_way_ = channels;
-  phase_ = of_period;
-  if (is_timed_) time_messages(/*that_cross=*/true);
+  active_channels_ = channels;
+  phase_ = phase_index;
+  if (is_timed_) time_messages(/*with_remote_receivers=*/true);
   is_readable_ = false;
   on_host_.clear(), on_device_.clear();
   if (communicator().size() > 1) {
     exchange_lengths(phase, channels);
     for (const int handle : channels) {
-      Open& channel = channels_[static_cast<std::size_t>(handle)];
-      make_room(channel);
-      load(channel);
+      ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
+      assign_buffers(channel);
+      add_messages(channel);
     }
-    if (is_timed_) load_arrival_times(phase);
-    if (on_host_.longest > 0) host().begin(phase.connection(), on_host_.sends, on_host_.receives, on_host_.longest);
-    if (on_device_.longest > 0) transport_->begin(0, on_device_.sends, on_device_.receives, on_device_.longest);
+    if (is_timed_) add_arrival_times(phase);
+    if (on_host_.is_used) host().begin(on_host_.sends, on_host_.receives);
+    if (on_device_.is_used) transport_->begin(on_device_.sends, on_device_.receives);
     is_released_ = false;
   }
   meter_.seconds.exchange += MPI_Wtime() - start;
 }
 
-/// Where each message from another rank will lie; null: in the sender's memory.
-void Exchange::make_room(Open& channel) {
+/// Assigns buffer space to each message from another rank. Messages that are read in place keep a null address.
+void Exchange::assign_buffers(ChannelState& channel) {
   const int64_t size = channel.spec.element_bytes;
   const auto is_in_place = [&](std::size_t i) {
     return channel.spec.is_read_in_place &&
@@ -218,16 +209,16 @@ void Exchange::make_room(Open& channel) {
   const std::byte* at = channel.buffer.at_least(bytes);
   for (std::size_t i = 0; i < channel.arrived.size(); ++i) {
     Slice& slot = channel.arrived[i];
-    if (slot.count == 0) slot.data = &kNothing;
+    if (slot.count == 0) slot.data = &kEmptyMessage;
     else if (!is_in_place(i)) slot.data = std::exchange(at, at + round_up(slot.count * size, kAlignment));
   }
 }
 
-/// Channels and crossings are in the same order for the sender and the receiver.
-void Exchange::load(Open& channel) {
+/// Adds a channel's messages to the transport's lists. Sender and receiver use the same order.
+void Exchange::add_messages(ChannelState& channel) {
   Traffic& traffic = is_on_device(channel) ? on_device_ : on_host_;
   const int64_t size = channel.spec.element_bytes;
-  traffic.longest = std::max(traffic.longest, channel.spec.bound * size);
+  traffic.is_used = true;
   for (const auto& [rank, from, to] : channel.plan->outgoing)
     if (const Slice& slice = sent(channel, from, to); slice.count > 0)
       traffic.sends.push_back({rank, const_cast<void*>(slice.data), slice.count * size, {from, to}});
@@ -240,8 +231,8 @@ void Exchange::load(Open& channel) {
   }
 }
 
-/// One number for each worker on the other side, which no ledger counts.
-void Exchange::load_arrival_times(const PhasePlan& phase) {
+/// Adds one virtual arrival time per worker of each neighbouring rank. These bytes are not counted.
+void Exchange::add_arrival_times(const PhasePlan& phase) {
   remote_arrivals_.assign(phase.neighbours().size() * static_cast<std::size_t>(placement_.local()), 0);
   const auto bytes = [](int workers) { return workers * static_cast<int64_t>(sizeof(double)); };
   for (std::size_t i = 0; i < phase.neighbours().size(); ++i) {
@@ -251,18 +242,18 @@ void Exchange::load_arrival_times(const PhasePlan& phase) {
     on_host_.receives.push_back({rank, &remote_arrivals_[i * static_cast<std::size_t>(placement_.local())], bytes(placement_.local()),
                                  edge_with(phase, topology_.lanes, rank, false)});
   }
-  on_host_.longest = std::max(on_host_.longest, bytes(placement_.workers()));
+  on_host_.is_used = true;
 }
 
-/// When the messages of those workers come. A worker whose messages stay on this rank may still compute until end().
-void Exchange::time_messages(bool that_cross) {
-  if (that_cross) arrivals_.assign(static_cast<std::size_t>(placement_.workers()), 0);
+/// Computes virtual arrival times. Senders with only local receivers are timed separately, because they may compute until end().
+void Exchange::time_messages(bool with_remote_receivers) {
+  if (with_remote_receivers) arrivals_.assign(static_cast<std::size_t>(placement_.workers()), 0);
   std::vector<std::pair<int, int64_t>> messages;  // receiver, bytes
   for (int from = placement_.first(); from < placement_.last(); ++from) {
-    if (crosses(phase_, from) != that_cross) continue;
+    if (crosses(phase_, from) != with_remote_receivers) continue;
     messages.clear();
-    for (const int handle : channels_under_way_) {
-      const Open& channel = channels_[static_cast<std::size_t>(handle)];
+    for (const int handle : active_channels_) {
+      const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
       for (const int to : channel.plan->graph->out(from))
         messages.emplace_back(to, sent(channel, from, to).count * channel.spec.element_bytes);
     }
@@ -277,8 +268,8 @@ void Exchange::time_messages(bool that_cross) {
   }
 }
 
-void Exchange::wait_for_messages() {
-  time_messages(/*that_cross=*/false);
+void Exchange::advance_clocks() {
+  time_messages(/*with_remote_receivers=*/false);
   for (int to = placement_.first(); to < placement_.last(); ++to) {
     meter_.clock.wait_until(to, arrivals_[static_cast<std::size_t>(to)]);
     for (std::size_t at = static_cast<std::size_t>(to - placement_.first()); at < remote_arrivals_.size();
@@ -288,54 +279,54 @@ void Exchange::wait_for_messages() {
 }
 
 void Exchange::progress() {
-  if (channels_under_way_.empty() || communicator().size() == 1) return;
+  if (active_channels_.empty() || communicator().size() == 1) return;
   const double start = MPI_Wtime();
-  if (on_host_.longest > 0) host().progress();
-  if (on_device_.longest > 0) transport_->progress();
+  if (on_host_.is_used) host().progress();
+  if (on_device_.is_used) transport_->progress();
   meter_.seconds.exchange += MPI_Wtime() - start;
 }
 
-int64_t Exchange::arrive(int64_t bytes) {
+int64_t Exchange::await_transports(int64_t bytes) {
   int64_t here = kWhole;
-  if (on_host_.longest > 0) here = host().await(bytes);
-  if (on_device_.longest > 0) transport_->await();
+  if (on_host_.is_used) here = host().await(bytes);
+  if (on_device_.is_used) transport_->await();
   for (std::size_t i = 0; i < on_host_.arrivals.size(); ++i) on_host_.arrivals[i]->data = on_host_.receives[i].data;
   is_readable_ = true;
   return here;
 }
 
 int64_t Exchange::await(int64_t bytes) {
-  REQUIRE(!channels_under_way_.empty(), "no round is under way");
+  REQUIRE(!active_channels_.empty(), "no round is in progress");
   const double start = MPI_Wtime();
-  const int64_t here = arrive(bytes);
+  const int64_t here = await_transports(bytes);
   meter_.seconds.wait += MPI_Wtime() - start;
   return here;
 }
 
 void Exchange::end() {
   const double start = MPI_Wtime();
-  arrive(kWhole - 1);
-  if (is_timed_) wait_for_messages();
+  await_transports(kWhole - 1);
+  if (is_timed_) advance_clocks();
   const auto is_in_place = [this](int handle) { return channels_[static_cast<std::size_t>(handle)].spec.is_read_in_place; };
-  if (std::ranges::none_of(channels_under_way_, is_in_place)) give_back();
-  channels_under_way_.clear();
+  if (std::ranges::none_of(active_channels_, is_in_place)) await_release();
+  active_channels_.clear();
   meter_.seconds.wait += MPI_Wtime() - start;
 }
 
-void Exchange::give_back() {
-  if (on_host_.longest > 0) host().await_release();
-  if (on_device_.longest > 0) transport_->await_release();
+void Exchange::await_release() {
+  if (on_host_.is_used) host().await_release();
+  if (on_device_.is_used) transport_->await_release();
   is_released_ = true;
 }
 
 void Exchange::release() {
   if (is_released_) return;
-  if (on_device_.longest == 0 && host().release()) {  // nobody has to wait, so no time is measured
+  if (!on_device_.is_used && host().release()) {  // no wait, so skip the timer
     is_released_ = true;
     return;
   }
   const double start = MPI_Wtime();
-  give_back();
+  await_release();
   meter_.seconds.wait += MPI_Wtime() - start;
 }
 
@@ -352,9 +343,9 @@ bool Exchange::crosses(int64_t phase, int from) const {
 }
 
 Slice Exchange::received(int handle, int from, int to) const {
-  const Open& channel = channels_[static_cast<std::size_t>(handle)];
+  const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
   REQUIRE(channel.plan != nullptr, "channel {} has had no round", channel.spec.name);
-  REQUIRE(is_readable_ || std::ranges::find(channels_under_way_, handle) == channels_under_way_.end(),
+  REQUIRE(is_readable_ || std::ranges::find(active_channels_, handle) == active_channels_.end(),
           "channel {} is read before its round {} has ended", channel.spec.name, channel.round);
   const int edge = channel.plan->graph->edge_index(from, to);
   REQUIRE(edge >= 0 && placement_.hosts(to), "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it",
@@ -380,7 +371,7 @@ bool Exchange::loses(int from, int to, int lane, int64_t round) const {
 
 int64_t Exchange::buffer_bytes() const {
   int64_t bytes = 0;
-  for (const Open& channel : channels_) bytes += channel.buffer.size();
+  for (const ChannelState& channel : channels_) bytes += channel.buffer.size();
   return bytes;
 }
 

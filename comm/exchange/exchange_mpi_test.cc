@@ -1,4 +1,4 @@
-// The exchange against what the graph says must arrive, on every topology and rank count.
+// Tests that the exchange delivers exactly the graph's messages, on every topology and rank count.
 // ranks: 1 2 3 5 8
 // full ranks: 1 2 3 4 5 6 7 8
 #include "comm/exchange/exchange.h"
@@ -10,132 +10,41 @@
 #include <numeric>
 
 #include "comm/exchange/all_gather.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/exchange_cases.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::exchange {
 namespace {
 
-struct Case {
-  std::string name;
-  int workers;
-};
-const std::vector<Case> kCases = {{"ring", 8},         {"ring", 13},
-                                  {"star", 9},         {"complete", 8},
-                                  {"binary_tree", 16}, {"double_binary_trees", 11},
-                                  {"exponential", 12}, {"exponential_one_peer", 8},
-                                  {"torus", 12},       {"social_network", 32}};
+const std::vector<TestTopology> kCases = {{"ring", 8},         {"ring", 13},
+                                          {"star", 9},         {"complete", 8},
+                                          {"binary_tree", 16}, {"double_binary_trees", 11},
+                                          {"exponential", 12}, {"exponential_one_peer", 8},
+                                          {"torus", 12},       {"social_network", 32}};
 
-/// What worker `from` says to `to` at `step` in element e: names all four, so a stale or misplaced message shows.
-double word(int from, int to, int64_t step, int64_t e) {
-  return from + 100.0 * to + 1e4 * static_cast<double>(step) + 1e7 * static_cast<double>(e);
-}
-
-class World {
- public:
-  explicit World(const Case& example, const char* way = "auto")
-      : arena(make_arena(*test_communicator(), way)), memory(arena ? Memory(*arena) : Memory()),
-        topology(topology::make_topology(example.name, example.workers)),
-        placement(example.workers, test_communicator()->size(), test_communicator()->rank()),
-        state(placement.first(), placement.last(), memory),
-        exchange(make_transport(*test_communicator(), memory, way), placement, topology, meter, state) {}
-  std::unique_ptr<Arena> arena;
-  Memory memory;
-  topology::Topology topology;
-  Placement placement;
-  Meter meter;
-  StateTable state;
-  Exchange exchange;
+struct World : TestWorld {
+  explicit World(const TestTopology& example) : TestWorld(example, "auto") {}
 };
 
-/// Each way of the host's memory, with whole messages and with such as are cut everywhere.
-class ExchangeWays : public testing::TestWithParam<const char*> {
- protected:
-  ~ExchangeWays() override { piece_bytes() = 1 << 20; }
-};
-INSTANTIATE_TEST_SUITE_P(Host, ExchangeWays, testing::Values("mpi", "neighbours", "shared"),
-                         [](const auto& each) { return std::string(each.param); });
-
-TEST_P(ExchangeWays, EveryMessageArrivesOnItsEdge) {
-  for (std::size_t k = 0; k < 2 * kCases.size(); ++k) {
-    const Case& example = kCases[k / 2];
-    piece_bytes() = k % 2 == 0 ? 1 << 20 : 16;
-    World world(example, GetParam());
-    constexpr int64_t kCount = 5;
-    std::vector<int> edge_channels, worker_channels, all;
-    for (int lane = 0; lane < world.topology.lanes; ++lane) {
-      edge_channels.push_back(
-          world.exchange.open({.name = "edge", .addressing = Addressing::per_edge, .lane = lane, .element_bytes = 8, .bound = kCount}));
-      worker_channels.push_back(
-          world.exchange.open({.name = "worker", .lane = lane, .element_bytes = 8, .bound = kCount, .is_read_in_place = true}));
-    }
-    all = edge_channels;
-    all.insert(all.end(), worker_channels.begin(), worker_channels.end());
-    std::vector<std::vector<double>> memory;
-    for (int64_t step = 0; step < 5; ++step) {
-      memory.clear();
-      memory.reserve(2000);
-      const auto fill = [&](int from, int to) {
-        std::vector<double> values(kCount);
-        for (int64_t e = 0; e < kCount; ++e) values[static_cast<std::size_t>(e)] = word(from, to, step, e);
-        memory.push_back(std::move(values));
-        return Slice{memory.back().data(), kCount};
-      };
-      for (int lane = 0; lane < world.topology.lanes; ++lane) {
-        for (int i = world.placement.first(); i < world.placement.last(); ++i) {
-          world.exchange.post(worker_channels[static_cast<std::size_t>(lane)], i, fill(i, 99));
-          for (const int j : world.topology.graph(step, lane).out(i))
-            world.exchange.post(edge_channels[static_cast<std::size_t>(lane)], i, j, fill(i, j));
-        }
-      }
-      world.exchange.run(step, all);
-      for (int lane = 0; lane < world.topology.lanes; ++lane) {
-        for (int i = world.placement.first(); i < world.placement.last(); ++i) {
-          for (const int j : world.topology.graph(step, lane).in(i)) {
-            const Slice by_edge = world.exchange.received(edge_channels[static_cast<std::size_t>(lane)], j, i);
-            const Slice by_worker = world.exchange.received(worker_channels[static_cast<std::size_t>(lane)], j, i);
-            for (int64_t e = 0; e < kCount; ++e) {
-              ASSERT_EQ(by_edge.as<double>()[e], word(j, i, step, e)) << example.name << " " << j << "->" << i;
-              ASSERT_EQ(by_worker.as<double>()[e], word(j, 99, step, e)) << example.name;
-            }
-          }
-        }
-      }
-      world.exchange.release();
-    }
-  }
-}
-
-TEST_P(ExchangeWays, LengthsThatOnlyTheSenderKnows) {
-  for (const Case& example : kCases) {
-    World world(example, GetParam());
-    const int channel = world.exchange.open(
-        {.name = "variable", .addressing = Addressing::per_edge, .element_bytes = 8, .bound = 40, .fixed_length = false});
-    const auto length = [](int from, int to, int64_t step) { return (from * 7 + to * 3 + step * 5) % 40; };  // some are 0
-    std::vector<double> values(40);
-    std::iota(values.begin(), values.end(), 1.0);
-    for (int64_t step = 0; step < 4; ++step) {
-      for (int i = world.placement.first(); i < world.placement.last(); ++i)
-        for (const int j : world.topology.graph(step).out(i)) world.exchange.post(channel, i, j, {values.data(), length(i, j, step)});
-      world.exchange.run(step, {channel});
-      for (int i = world.placement.first(); i < world.placement.last(); ++i) {
-        for (const int j : world.topology.graph(step).in(i)) {
-          const Slice slice = world.exchange.received(channel, j, i);
-          ASSERT_EQ(slice.count, length(j, i, step)) << example.name;
-          for (int64_t e = 0; e < slice.count; ++e) ASSERT_EQ(slice.as<double>()[e], values[static_cast<std::size_t>(e)]);
-        }
+TEST(Exchange, EveryMessageArrivesOnItsEdge) {
+  for (const std::string& transport : transport_names(/*on_device=*/false))
+    for (const int64_t piece : {int64_t{16}, piece_bytes()}) {  // the last value restores the default
+      SCOPED_TRACE(fmt::format("{}, pieces of {} bytes", transport, piece));
+      piece_bytes() = piece;
+      for (const TestTopology& example : kCases) {
+        TestWorld world(example, transport);
+        expect_delivery_on_every_edge(world);
       }
     }
-  }
 }
 
 TEST(Exchange, AnEmptyMessageIsNotALostOne) {
-  for (const Case& example : kCases) {
+  for (const TestTopology& example : kCases) {
     World world(example);
     const int channel = world.exchange.open({.name = "variable", .element_bytes = 8, .bound = 4, .fixed_length = false});
     for (int64_t step = 0; step < 2; ++step) {
       for (int i = world.placement.first(); i < world.placement.last(); ++i)
-        world.exchange.post(channel, i, {nullptr, 0});  // what an empty std::vector gives
+        world.exchange.post(channel, i, {nullptr, 0});  // as from an empty std::vector
       world.exchange.run(step, {channel});
       for (int i = world.placement.first(); i < world.placement.last(); ++i) {
         for (const int j : world.topology.graph(step).in(i)) {
@@ -147,7 +56,7 @@ TEST(Exchange, AnEmptyMessageIsNotALostOne) {
   }
 }
 
-// A pair that talks, one that only sends to the other, and silence: a rank may have neighbours on one side only, or none.
+// The phases have a two-way edge, a one-way edge and no edge. A rank may thus only send, only receive, or do neither.
 TEST(Exchange, RanksWithoutNeighbours) {
   const int n = 16;
   topology::Topology topology;
@@ -155,10 +64,9 @@ TEST(Exchange, RanksWithoutNeighbours) {
   topology.workers = n;
   topology.graphs = {topology::Graph(n, {{7, 8}, {8, 7}}), topology::Graph(n, {{7, 8}}), topology::Graph(n, {})};
   topology.period = 3;
-  const Placement placement(n, test_communicator()->size(), test_communicator()->rank());
-  Meter meter;
-  StateTable state(placement.first(), placement.last());
-  Exchange exchange(*test_communicator(), placement, topology, meter, state);
+  TestWorld world(topology);
+  const Placement& placement = world.placement;
+  Exchange& exchange = world.exchange;
   const int fixed = exchange.open({.name = "fixed", .element_bytes = 8, .bound = 1});
   const int variable = exchange.open({.name = "variable", .element_bytes = 8, .bound = 2, .fixed_length = false});
   for (int64_t step = 0; step < 6; ++step) {
@@ -198,8 +106,8 @@ TEST(Exchange, OneOrTwoWorkers) {
   }
 }
 
-// Misuse is refused the same way with one rank, where nothing is ever under way, as with several.
-TEST(Exchange, ARoundUnderWayIsNeitherReadNorBegunAgain) {
+// Misuse must also throw on a single rank, where no message is ever in flight.
+TEST(Exchange, AnActiveRoundCannotBeReadOrRestarted) {
   World world({"ring", 8});
   const int channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
   const double one = 1;
@@ -218,8 +126,8 @@ TEST(Exchange, ARoundUnderWayIsNeitherReadNorBegunAgain) {
   world.exchange.run(1, {channel});
 }
 
-// A rank that fails between begin() and end() must get to say so, also when the others never come to this round.
-TEST(Exchange, AnErrorIsNotHeldUpByItsUnfinishedRound) {
+// A rank that throws between begin() and end() must not block, even if the others never start this round.
+TEST(Exchange, AnUnfinishedRoundDoesNotBlockUnwinding) {
   const double one = 1;
   EXPECT_THROW(
       {
@@ -240,7 +148,7 @@ TEST(Exchange, AnErrorIsNotHeldUpByItsUnfinishedRound) {
 }
 
 TEST(Exchange, BytesArePayloadPerEdgeAndWirePerVectorAndRemoteRank) {
-  for (const Case& example : kCases) {
+  for (const TestTopology& example : kCases) {
     World world(example);
     if (world.topology.lanes > 1 || world.topology.period > 1) continue;
     const int channel = world.exchange.open({.name = "model", .element_bytes = 4, .bound = 25});
@@ -309,12 +217,12 @@ TEST(Exchange, LostMessagesAreTheSameOnEveryPlacement) {
     lost.insert(lost.end(), all.begin(), all.end());
   }
   const int64_t count = std::accumulate(lost.begin(), lost.end(), int64_t{0});
-  // Recorded on one rank; the same on every number of them.
+  // Recorded on one rank. It must match on any number of ranks.
   EXPECT_EQ(fingerprint(std::as_bytes(std::span(lost))), 2764471726777939253u);
   EXPECT_NEAR(static_cast<double>(count) / 1600, 0.3, 5 * 0.0115);  // five standard errors
 }
 
-TEST(Exchange, RefusesWhatWouldHangOrBeWrong) {
+TEST(Exchange, RejectsMisuse) {
   World world({"ring", 8});
   const int channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 3});
   const double values[4] = {};
@@ -330,13 +238,10 @@ TEST(Exchange, RefusesWhatWouldHangOrBeWrong) {
   EXPECT_THROW(world.exchange.open({.name = "lane", .lane = 1, .bound = 1}), Error);
 }
 
-TEST(Exchange, RanksThatDisagreeAboutTheGraphAreRefused) {
+TEST(Exchange, RanksThatDisagreeAboutTheGraphAreRejected) {
   if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank cannot disagree";
   const auto topology = topology::make_topology(test_communicator()->rank() == 0 ? "ring" : "chain", 8);
-  const Placement placement(8, test_communicator()->size(), test_communicator()->rank());
-  Meter meter;
-  StateTable state(placement.first(), placement.last());
-  EXPECT_THROW(Exchange(*test_communicator(), placement, topology, meter, state), Error);
+  EXPECT_THROW(TestWorld{topology}, Error);
 }
 
 TEST(Agree, TheErrorOfOneRankReachesAll) {

@@ -20,15 +20,15 @@ void check_mpi(int code, const char* call, const char* file, int line) {
   fail("{} failed at {}:{}: {}", call, file, line, std::string(text, static_cast<std::size_t>(length)));
 }
 
-MpiSession::MpiSession(int* argc, char*** argv, double patience) : watch_(patience) {
+MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(patience) {
   MPI_CALL(MPI_Init(argc, argv));
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));
   int rank = 0, size = 0;
   MPI_CALL(MPI_Comm_rank(MPI_COMM_WORLD, &rank));
   MPI_CALL(MPI_Comm_size(MPI_COMM_WORLD, &size));
-  watch_.rank = rank;
-  // A singleton is one process by MPI's count whose launcher started several. SLURM_NTASKS is also set for a single
-  // program inside a job script; only a step's task is srun's.
+  watchdog_.rank = rank;
+  // Detect singletons: the launcher started several processes, but MPI sees one. SLURM_NTASKS cannot be used, because it is also set for a
+  // single program in a job script.
   const bool is_srun_task = std::getenv("SLURM_STEP_NUM_TASKS") != nullptr;
   for (const char* name : {"OMPI_COMM_WORLD_SIZE", "PMI_SIZE", is_srun_task ? "SLURM_STEP_NUM_TASKS" : ""}) {
     const char* value = *name ? std::getenv(name) : nullptr;
@@ -36,7 +36,7 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watch_(patien
     if (size > 1 || launched <= 1) continue;
     const char* launched_as = std::getenv(*name == 'O' ? "OMPI_COMM_WORLD_RANK" : *name == 'P' ? "PMI_RANK" : "SLURM_PROCID");
     MPI_Finalize();
-    if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // the same sentence from every singleton would be N sentences
+    if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // only the first process prints the error
     fail(
         "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI than this program was "
         "built with; use that MPI's own mpirun",
@@ -50,13 +50,13 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watch_(patien
   constexpr int kBytes = sizeof(ProgressBeacon::Address);
   MPI_CALL(MPI_Allgather(&beacon->address(), kBytes, MPI_BYTE, beacon->peers.data(), kBytes, MPI_BYTE, MPI_COMM_WORLD));
   beacon->peers.erase(beacon->peers.begin() + rank);
-  watch_.connect(std::move(beacon));
+  watchdog_.connect(std::move(beacon));
 }
 
 MpiSession::~MpiSession() {
   int finalized = 0;
   MPI_Finalized(&finalized);
-  const InMpi call("MPI_Finalize");  // where a rank hangs whose neighbours have ended otherwise
+  const InMpi call("MPI_Finalize");  // a rank hangs here if its neighbours exited abnormally
   if (!finalized) MPI_Finalize();
 }
 
@@ -82,6 +82,12 @@ Communicator::Communicator(MPI_Comm parent, Ranks ranks) {
 
 Communicator::~Communicator() {
   if (handle_ != MPI_COMM_NULL) MPI_Comm_free(&handle_);
+}
+
+bool is_same_on_all_ranks(const Communicator& communicator, uint64_t value) {
+  uint64_t range[2] = {value, ~value};
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, range, 2, MPI_UINT64_T, MPI_MAX, communicator.handle()));
+  return range[0] == ~range[1];
 }
 
 void agree(const Communicator& communicator, const std::function<void()>& action) {

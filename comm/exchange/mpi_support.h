@@ -1,4 +1,4 @@
-// MPI with every call checked. The communicator returns errors (MPI_ERRORS_RETURN), so that MPI_CALL is reached.
+// Checked MPI calls. Communicators use MPI_ERRORS_RETURN, so that MPI_CALL can turn errors into exceptions.
 #pragma once
 
 #include <mpi.h>
@@ -6,7 +6,7 @@
 #include <functional>
 #include <string>
 
-#include "comm/exchange/patience.h"
+#include "comm/exchange/watchdog.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::exchange {
@@ -14,17 +14,16 @@ namespace skewbench::exchange {
 /// Throws Error with call, file, line and MPI's own text unless `code` is MPI_SUCCESS.
 void check_mpi(int code, const char* call, const char* file, int line);
 
-/// While it lives, the main thread is in that MPI call, and a rank that hangs there can say so.
+/// Marks the main thread as inside an MPI call, so that the watchdog can name the call in a hang report.
 struct InMpi {
   explicit InMpi(const char* call) : inside(activity.calls) { activity.call.store(call, std::memory_order_relaxed); }
-  const Inside inside;
+  const ScopeCounter inside;
 };
 
 #define MPI_CALL(call) (::skewbench::exchange::InMpi(#call), ::skewbench::exchange::check_mpi((call), #call, __FILE__, __LINE__))
 
-/// MPI_Init and MPI_Finalize, and the watch over this rank (patience.h) with its `patience` in seconds. Refuses a launch that
-/// produced singletons: a program started by the launcher of another MPI runs as N processes of size 1, silently
-/// (OMPI_COMM_WORLD_SIZE, PMI_SIZE or SLURM_NTASKS say N).
+/// Owns MPI_Init, MPI_Finalize and this rank's watchdog, whose timeout is `patience` seconds. Throws if the launcher belongs to another MPI
+/// library, which would silently start N independent one-rank runs.
 class MpiSession {
  public:
   MpiSession(int* argc, char*** argv, double patience = kPatience);
@@ -33,15 +32,15 @@ class MpiSession {
   MpiSession& operator=(const MpiSession&) = delete;
 
  private:
-  Watch watch_;
+  Watchdog watchdog_;
 };
 
-/// Whether MPI says that it sends from and receives into CUDA device memory. After MPI_Init.
+/// Whether MPI reports that it is CUDA-aware. Call after MPI_Init.
 bool mpi_reads_device_memory();
 
 enum class Ranks { all, of_this_host };
 
-/// Own duplicate of a communicator, or of its part on this host, with MPI_ERRORS_RETURN.
+/// Owns a duplicate of a communicator, or of its part on this host, with MPI_ERRORS_RETURN.
 class Communicator {
  public:
   explicit Communicator(MPI_Comm parent = MPI_COMM_WORLD, Ranks ranks = Ranks::all);
@@ -58,9 +57,12 @@ class Communicator {
   int rank_ = 0, size_ = 1;
 };
 
-/// Collective. Runs `action` on every rank; if it throws on any, every rank throws the Error of the lowest such rank.
-/// For set-up, where an error on one rank (a file that only it cannot read) must stop all without a hang. `action`
-/// must not communicate unless it throws on all ranks or on none.
+/// Collective. Returns the same answer on every rank.
+bool is_same_on_all_ranks(const Communicator& communicator, uint64_t value);
+
+/// Collective. Runs `action` on every rank. If it throws on any, all throw the Error of the lowest such rank. Use it during set-up, where a
+/// local error such as an unreadable file must stop all ranks without a hang. `action` must not communicate unless it throws on all ranks
+/// or on none.
 void agree(const Communicator& communicator, const std::function<void()>& action);
 
 }  // namespace skewbench::exchange

@@ -1,5 +1,4 @@
-// main() of a *_mpi_test.cc: runs its tests on every rank of an mpirun; rank 0 prints. A test fails if it failed on any
-// rank, and says on which.
+// main() for *_mpi_test.cc. Runs the tests on every rank and prints on rank 0. A test fails if it fails on any rank.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -41,7 +40,7 @@ int main(int argc, char** argv) {
     testing::TestEventListeners& listeners = testing::UnitTest::GetInstance()->listeners();
     if (communicator.rank() != 0) {
       delete listeners.Release(listeners.default_result_printer());
-      testing::GTEST_FLAG(output) = "";  // one report a program
+      testing::GTEST_FLAG(output) = "";  // one report per program
     }
     listeners.Append(new RankListener);
     return RUN_ALL_TESTS();

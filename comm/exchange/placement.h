@@ -1,4 +1,4 @@
-// Which rank hosts which workers: consecutive ids, the first (workers % ranks) ranks host one more.
+// Assigns consecutive workers to each rank. The first (workers % ranks) ranks host one extra worker.
 #pragma once
 
 #include "kernels/base/error.h"
@@ -7,9 +7,9 @@ namespace skewbench::exchange {
 
 class Placement {
  public:
-  /// Refuses more ranks than workers: a rank without a worker would only slow the others down.
+  /// Rejects more ranks than workers, because an idle rank would only slow the others down.
   Placement(int workers, int ranks, int rank) : workers_(workers), ranks_(ranks), rank_(rank) {
-    REQUIRE(workers > 0, "--workers must be at least 1, not {}", workers);
+    REQUIRE(workers > 0, "the number of workers must be at least 1, not {}", workers);
     REQUIRE(ranks <= workers, "{} ranks for {} workers: a rank hosts at least one worker; start at most {} ranks", ranks, workers, workers);
   }
 

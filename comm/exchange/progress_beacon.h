@@ -1,4 +1,4 @@
-// UDP datagrams by which the watchdogs of a run (patience.h) tell each other that their ranks make progress.
+// UDP heartbeats with which the watchdogs of a run (watchdog.h) report their ranks' progress to each other.
 //
 // MPI cannot carry them: the main thread may be blocked in it, and MPI_THREAD_MULTIPLE would change the timings that we measure.
 // If no datagram gets through, each watchdog judges by its own rank alone.

@@ -12,7 +12,7 @@ bool by_rank_then_edge(const Crossing& a, const Crossing& b) {
   return std::tie(a.remote_rank, a.from, a.to) < std::tie(b.remote_rank, b.from, b.to);
 }
 
-/// A vector with several receivers on a rank crosses to it once: keep the crossing to the lowest of them.
+/// Sorts the crossings. A vector is sent to each rank only once, so only the crossing to its lowest receiver is kept.
 void order_and_merge(std::vector<Crossing>& crossings, Addressing addressing) {
   std::sort(crossings.begin(), crossings.end(), by_rank_then_edge);
   if (addressing == Addressing::per_edge) return;
@@ -30,8 +30,8 @@ ChannelPlan::ChannelPlan(const topology::Graph& the_graph, const Placement& plac
     if (receives && !sends) incoming.push_back({placement.rank_of(edge.from), edge.from, edge.to});
   }
   const std::vector<Crossing> all_incoming = incoming;
-  // The sender orders by the receiver's rank, the receiver by the sender's: within a pair of ranks both see (from, to).
-  // A sender merges receivers of one rank, and all of them are here: so this rank merges what has the same sender.
+  // Each side sorts by the remote rank first, so both ranks of a pair see the same (from, to) order. Both merge the crossings that share a
+  // sending worker.
   order_and_merge(outgoing, addressing);
   order_and_merge(incoming, addressing);
   for (const Crossing& crossing : all_incoming) {
@@ -41,7 +41,7 @@ ChannelPlan::ChannelPlan(const topology::Graph& the_graph, const Placement& plac
   }
 }
 
-PhasePlan::PhasePlan(Transport& transport, const Placement& placement, const topology::Topology& topology, int phase) {
+PhasePlan::PhasePlan(const Placement& placement, const topology::Topology& topology, int phase) {
   std::set<int> neighbours;
   for (int lane = 0; lane < topology.lanes; ++lane) {
     for (const Addressing addressing : {Addressing::per_worker, Addressing::per_edge})
@@ -50,7 +50,6 @@ PhasePlan::PhasePlan(Transport& transport, const Placement& placement, const top
     for (const Crossing& crossing : plans_.back().outgoing) neighbours.insert(crossing.remote_rank);
   }
   neighbours_.assign(neighbours.begin(), neighbours.end());
-  connection_ = transport.connect(neighbours_);
 }
 
 }  // namespace skewbench::exchange

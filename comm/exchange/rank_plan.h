@@ -1,12 +1,10 @@
-// Which message crosses to which rank: computed from the graph and the placement alone, the same way by the sender and
-// by the receiver, so that no list of messages ever travels.
+// Lists the messages that cross between ranks. Sender and receiver derive the same list from the graph and the placement.
 #pragma once
 
 #include <vector>
 
-#include "comm/exchange/byte_ledger.h"
+#include "comm/exchange/meter.h"
 #include "comm/exchange/placement.h"
-#include "comm/exchange/transport.h"
 #include "comm/topology/topology.h"
 
 namespace skewbench::exchange {
@@ -19,14 +17,12 @@ struct Crossing {
   int from, to;
 };
 
-/// The crossings of one channel in one phase. Both lists are ordered by (remote rank, from, to), which is the order in
-/// which the messages between two ranks lie in their part of the collective.
+/// The crossings of one channel in one phase, sorted by (remote rank, from, to). Messages are sent in this order.
 struct ChannelPlan {
   const topology::Graph* graph = nullptr;
   std::vector<Crossing> outgoing, incoming;
   std::vector<int> arrival;  ///< [edge of graph]: position in `incoming` of the message to a local worker, -1 if none
-  /// Where bytes are counted: of each edge that leaves this rank's workers, in the graph's order, and of each outgoing crossing. Filled
-  /// when the first message is.
+  /// Ledger entries, cached at first use: one per edge from a local worker, in graph order, and one per outgoing crossing.
   mutable std::vector<EdgeBytes*> payload, wire;
 
   ChannelPlan(const topology::Graph& graph, const Placement& placement, Addressing addressing);
@@ -35,17 +31,14 @@ struct ChannelPlan {
 /// The ranks that this rank exchanges with in one phase, over all lanes.
 class PhasePlan {
  public:
-  /// Collective.
-  PhasePlan(Transport& transport, const Placement& placement, const topology::Topology& topology, int phase);
+  PhasePlan(const Placement& placement, const topology::Topology& topology, int phase);
 
-  int connection() const { return connection_; }                      ///< of these ranks, for the transport
-  const std::vector<int>& neighbours() const { return neighbours_; }  ///< ranks that it sends to or hears from, ascending
+  const std::vector<int>& neighbours() const { return neighbours_; }  ///< ranks that this one sends to or receives from, ascending
   const ChannelPlan& channel(Addressing addressing, int lane) const {
     return plans_[static_cast<std::size_t>(2 * lane + (addressing == Addressing::per_edge))];
   }
 
  private:
-  int connection_;
   std::vector<int> neighbours_;
   std::vector<ChannelPlan> plans_;
 };

@@ -1,14 +1,7 @@
-// Whole messages between ranks, from and into the memory that the vectors lie in: the layer under exchanges and all-reduces.
+// A transport moves messages between ranks, in host or device memory. Exchange and AllReduce are built on it. All transports deliver the
+// same bytes, so results do not depend on the choice. transport.cc has the table of transports.
 //
-//   way          memory   what happens
-//   shared       host     ranks of one host read each other's vectors in place; to other hosts as by mpi
-//   mpi          any      point to point, in pieces; on a device where MPI reads its memory itself, otherwise as staged
-//   neighbours   host     one neighbour collective a piece
-//   staged       device   MPI through page-locked copies, whatever it says that it reads
-//   nccl         device   one group of sends and receives on a stream of its own
-// All of them move the same bytes, so a run has the same bits over each.
-//
-// A round: begin(), progress() until all is here, the caller reads, release() until it may overwrite what it sent.
+// In a round, call begin(), poll progress() until everything has arrived, read the messages, and poll release().
 #pragma once
 
 #include <cstdint>
@@ -18,19 +11,20 @@
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
-#include "comm/exchange/patience.h"
+#include "comm/exchange/watchdog.h"
 #include "comm/topology/topology.h"
+#include "kernels/base/names.h"
 #include "kernels/device/arena.h"
 #include "kernels/device/memory.h"
 
 namespace skewbench::exchange {
 
-/// `bytes` > 0 to or from another rank. Both ranks list what travels between them in the same order.
-struct Parcel {
+/// A non-empty message to or from another rank. Both ranks must list their common messages in the same order.
+struct Message {
   int rank;
-  void* data;  ///< of a receive: where it shall lie; null: wherever, and the transport sets it (reads_in_place)
+  void* data;  ///< may be null for a receive if reads_in_place(); the transport then sets it
   int64_t bytes;
-  topology::Edge edge;  ///< the workers, for who has to say what it waits for
+  topology::Edge edge;  ///< the two workers, for hang reports
 };
 
 inline constexpr int64_t kWhole = std::numeric_limits<int64_t>::max();
@@ -42,30 +36,27 @@ class Transport {
 
   const Communicator& communicator() const { return communicator_; }
   Memory memory() const { return memory_; }
-  virtual std::string name() const = 0;  ///< in a few words, for the result file
+  virtual std::string name() const = 0;  ///< a short description for the result file
 
-  /// Whether so many bytes from that rank can be read where they lie: then the receive needs no room.
+  /// Whether a message from this rank and of this size can be read in the sender's memory, without a receive buffer.
   virtual bool reads_in_place(int, int64_t) const { return false; }
 
-  /// Collective. The ranks that this one will send to or hear from in some rounds, in both directions; the answer goes to begin().
-  virtual int connect(const std::vector<int>&) { return 0; }
+  /// Starts sending, after all queued work that writes `sends`. Every rank calls it, even with empty lists. `receives` must stay valid
+  /// until await() returns.
+  virtual void begin(const std::vector<Message>& sends, std::vector<Message>& receives) = 0;
 
-  /// Starts to move what all work so far leaves in `sends`. Every rank begins, with nothing to move too, and with the same `longest`: no
-  /// parcel of any rank is longer. `receives` must stay where it is until await() has returned.
-  virtual void begin(int connection, const std::vector<Parcel>& sends, std::vector<Parcel>& receives, int64_t longest) = 0;
-
-  /// MPI moves nothing by itself: call it now and then while the host is busy. How many bytes from its beginning every parcel has by
-  /// now; kWhole once all are here. On a device, work that is started after that sees them.
+  /// Drives communication, so call it regularly. Returns how many leading bytes of every message have arrived, or kWhole once all are
+  /// complete. Device work queued after that sees the messages.
   virtual int64_t progress() = 0;
 
-  /// Says to the senders that this rank has read what came. True once all have read what it sent: only then may that memory change.
-  /// To be called again until then. What came into room of the caller's stays; what was read in place is the sender's again.
+  /// Signals that this rank has read its messages, which invalidates those read in place. Poll it until it returns true: all receivers have
+  /// then read this rank's messages, and their memory may change.
   virtual bool release() = 0;
 
-  /// What this rank waits for, for a report. A message in several pieces may be there several times.
-  virtual std::vector<Missing> missing() const = 0;
+  /// Lists the pending messages for a hang report. A message may appear once per piece.
+  virtual std::vector<PendingMessage> missing() const = 0;
 
-  /// progress() until more than `bytes` are here, and release() until it is true. See wait_until() (patience.h).
+  /// Blocking versions of progress(), until more than `bytes` have arrived, and of release().
   int64_t await(int64_t bytes = kWhole - 1);
   void await_release();
 
@@ -74,34 +65,39 @@ class Transport {
   Memory memory_;
 };
 
-/// Collective. `way` as above, or "auto": shared where the memory is an arena that all ranks of the host can open, otherwise mpi; on a
-/// device mpi where it reads that memory, otherwise nccl where it can be used, otherwise staged. The communicator must outlive it.
-/// Refuses a way that this machine or memory does not have, with the same sentence on every rank.
-std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& way);
+std::vector<Named> list_transports();
 
-/// Refuses a way that moves the other kind of memory.
-void require_way(const std::string& way, bool on_device);
+/// The transports that support this kind of memory, without "auto".
+std::vector<std::string> transport_names(bool on_device);
 
-/// Collective. Host memory that ranks of a host can read in place, if there are several and `way` ("auto" or "shared") wants it; otherwise
-/// null.
-std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& way);
+/// Throws if the transport is unknown or does not support this kind of memory.
+void require_transport(const std::string& name, bool on_device);
 
-/// Bytes after which a message is cut, so that who mixes can start with the first piece, and no message is too long for MPI.
-/// A multiple of 64; tests lower it, on all ranks alike.
+/// Collective. Returns why these ranks cannot use the transport on this machine, or an empty string.
+std::string why_unavailable(const Communicator& communicator, Memory memory, const std::string& name);
+
+/// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks, otherwise null.
+std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
+
+/// Collective. Throws on every rank if the transport cannot be used. The communicator must outlive the transport.
+std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& name);
+
+/// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size limit does not
+/// apply. Tests may lower it, equally on all ranks.
 int64_t& piece_bytes();
 
 /// Whether the program is linked with NCCL.
 bool has_nccl();
 
-/// Why NCCL cannot connect these ranks, in a sentence; empty if it can. Collective, the same answer everywhere.
+/// Collective. Returns why NCCL cannot connect these ranks, or an empty string. All ranks get the same answer.
 std::string why_no_nccl(const Communicator& communicator, Memory memory);
 
-/// That part of it which is about who has which GPU. `gpus`: of each rank, a name that is one GPU's alone.
+/// The part of why_no_nccl() that detects shared GPUs. `gpus` holds the unique name of each rank's GPU.
 std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus);
 
-// One file each. `host`: those ranks that can open each other's memory.
+// The implementations, one per file. `host` contains the ranks that can open each other's memory.
 std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory, const Communicator& host);
-std::unique_ptr<Transport> make_neighbour_transport(const Communicator& communicator, Memory memory);
+std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged);
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::exchange

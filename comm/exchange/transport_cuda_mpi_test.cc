@@ -1,4 +1,4 @@
-// Every transport of device memory: the same parcels arrive, in the order of the queue's work.
+// Tests that every device transport delivers its messages in stream order.
 // ranks: 1 2 3
 #include "comm/exchange/cuda_mpi_test_main.h"
 #include "comm/exchange/transport_cases.h"
@@ -8,39 +8,20 @@
 namespace skewbench::exchange {
 namespace {
 
-class TransportCuda : public testing::TestWithParam<const char*> {};
-INSTANTIATE_TEST_SUITE_P(Ways, TransportCuda, testing::Values("mpi", "staged", "nccl"));
+class TransportCuda : public testing::TestWithParam<std::string> {};
+INSTANTIATE_TEST_SUITE_P(Device, TransportCuda, testing::ValuesIn(transport_names(/*on_device=*/true)));
 
-#define NEEDS_WAY(memory)                                                                                               \
-  if (const std::string obstacle_ = std::string(GetParam()) == "nccl" ? why_no_nccl(*test_communicator(), memory) : ""; \
-      !obstacle_.empty())                                                                                               \
-  GTEST_SKIP() << obstacle_
-
-TEST_P(TransportCuda, ParcelsArrive) {
+TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   NEEDS_DEVICE();
   device::Queue queue;
-  NEEDS_WAY(Memory(queue));
-  transport_cases::expect_parcels_arrive(*make_transport(*test_communicator(), Memory(queue), GetParam()));
-}
+  if (const std::string reason = why_unavailable(*test_communicator(), Memory(queue), GetParam()); !reason.empty()) GTEST_SKIP() << reason;
+  const auto transport = make_transport(*test_communicator(), Memory(queue), GetParam());
+  transport_cases::expect_messages_arrive(*transport);
+  transport_cases::expect_vectors_may_change_after_the_release(*transport);
 
-TEST_P(TransportCuda, VectorsMayChangeAfterTheRelease) {
-  NEEDS_DEVICE();
-  device::Queue queue;
-  NEEDS_WAY(Memory(queue));
-  transport_cases::expect_vectors_may_change_after_the_release(*make_transport(*test_communicator(), Memory(queue), GetParam()));
-}
-
-TEST_P(TransportCuda, ItsNameSaysHowVectorsTravel) {
-  NEEDS_DEVICE();
-  device::Queue queue;
-  NEEDS_WAY(Memory(queue));
-  const std::string name = make_transport(*test_communicator(), Memory(queue), GetParam())->name();
-  const std::string way = GetParam();
-  const bool is_read = mpi_reads_device_memory() && !device::properties().is_on_cpu;
-  EXPECT_TRUE(name.starts_with(way == "nccl"             ? "NCCL "
-                               : way == "mpi" && is_read ? "MPI from device memory"
-                                                         : "MPI through page-locked copies"))
-      << name;
+  const bool is_direct = GetParam() == "mpi" && mpi_reads_device_memory() && !device::properties().is_on_cpu;
+  const char* const expected = GetParam() == "nccl" ? "NCCL " : is_direct ? "MPI from device memory" : "MPI through page-locked copies";
+  EXPECT_TRUE(transport->name().starts_with(expected)) << transport->name();
 }
 
 }  // namespace

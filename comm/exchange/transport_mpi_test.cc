@@ -1,4 +1,4 @@
-// The transport of host memory, and what is refused.
+// Tests the host transports and their error handling.
 // ranks: 1 2 3 5
 #include "comm/exchange/transport.h"
 
@@ -8,35 +8,34 @@
 namespace skewbench::exchange {
 namespace {
 
-/// Each way of the host's memory; pieces of 4,096 bytes cut most parcels.
-class TransportWays : public testing::TestWithParam<const char*> {
+/// Runs on each host transport. Pieces of 4,096 bytes split most messages.
+class HostTransport : public testing::TestWithParam<std::string> {
  protected:
-  TransportWays() { piece_bytes() = 4096; }
-  ~TransportWays() override { piece_bytes() = 1 << 20; }
+  HostTransport() { piece_bytes() = 4096; }
+  ~HostTransport() override { piece_bytes() = 1 << 20; }
   std::unique_ptr<Arena> arena = make_arena(*test_communicator(), GetParam());
   std::unique_ptr<Transport> transport = make_transport(*test_communicator(), arena ? Memory(*arena) : Memory(), GetParam());
 };
-INSTANTIATE_TEST_SUITE_P(Host, TransportWays, testing::Values("mpi", "neighbours", "shared"),
-                         [](const auto& each) { return std::string(each.param); });
+INSTANTIATE_TEST_SUITE_P(Host, HostTransport, testing::ValuesIn(transport_names(/*on_device=*/false)),
+                         [](const auto& each) { return each.param; });
 
-TEST_P(TransportWays, ParcelsArrive) { transport_cases::expect_parcels_arrive(*transport); }
-TEST_P(TransportWays, VectorsMayChangeAfterTheRelease) { transport_cases::expect_vectors_may_change_after_the_release(*transport); }
+TEST_P(HostTransport, MessagesArrive) { transport_cases::expect_messages_arrive(*transport); }
+TEST_P(HostTransport, VectorsMayChangeAfterTheRelease) { transport_cases::expect_vectors_may_change_after_the_release(*transport); }
 
-TEST_P(TransportWays, ARoundUnderWayIsNotBegunAgain) {
+TEST_P(HostTransport, AnActiveRoundCannotBeRestarted) {
   const int ranks = test_communicator()->size(), me = test_communicator()->rank();
-  if (ranks == 1) GTEST_SKIP() << "one rank has nothing under way";
-  const int connection = transport->connect(transport_cases::others(*test_communicator()));
+  if (ranks == 1) GTEST_SKIP() << "one rank has nothing in flight";
   const int other = (me + 1) % ranks, before = (me + ranks - 1) % ranks;
   int32_t mine = 1, theirs = 0;
-  std::vector<Parcel> receives = {{before, &theirs, 4, {before, me}}}, none;
-  transport->begin(connection, {{other, &mine, 4, {me, other}}}, receives, 4);
-  EXPECT_THROW(transport->begin(connection, {}, none, 4), Error);
+  std::vector<Message> receives = {{before, &theirs, 4, {before, me}}}, none;
+  transport->begin({{other, &mine, 4, {me, other}}}, receives);
+  EXPECT_THROW(transport->begin({}, none), Error);
   transport->await();
   transport->await_release();
   EXPECT_EQ(theirs, 1);
 }
 
-/// As on a cluster whose hosts have two ranks each.
+/// Simulates a cluster with two ranks per host.
 TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
   MPI_Comm pair = MPI_COMM_NULL;
   MPI_CALL(MPI_Comm_split(test_communicator()->handle(), test_communicator()->rank() / 2, 0, &pair));
@@ -45,11 +44,11 @@ TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
   Arena arena(1 << 26);
   const auto transport = make_shared_transport(*test_communicator(), Memory(arena), host);
   EXPECT_EQ(transport->name(), test_communicator()->size() > 2 ? "shared memory within a host, MPI between hosts" : "shared memory");
-  transport_cases::expect_parcels_arrive(*transport);
+  transport_cases::expect_messages_arrive(*transport);
   transport_cases::expect_vectors_may_change_after_the_release(*transport);
 }
 
-/// Who mixes starts with the first piece: what progress() says is there, is, while the rest is still to come.
+/// The prefix that await() reports must be readable before the rest of the message arrives.
 TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
   if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank receives nothing";
   const int ranks = test_communicator()->size(), me = test_communicator()->rank();
@@ -58,8 +57,8 @@ TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
   const int other = (me + 1) % ranks, before = (me + ranks - 1) % ranks;
   const std::vector<uint8_t> mine = transport_cases::content(me, other, 0, 0, 1000);
   std::vector<uint8_t> theirs(1000);
-  std::vector<Parcel> receives = {{before, theirs.data(), 1000, {before, me}}};
-  transport->begin(0, {{other, const_cast<uint8_t*>(mine.data()), 1000, {me, other}}}, receives, 1000);
+  std::vector<Message> receives = {{before, theirs.data(), 1000, {before, me}}};
+  transport->begin({{other, const_cast<uint8_t*>(mine.data()), 1000, {me, other}}}, receives);
   for (int64_t here = 0; here < 1000;) {
     const int64_t more = std::min<int64_t>(transport->await(here), 1000);
     ASSERT_GT(more, here);
@@ -71,18 +70,18 @@ TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
   piece_bytes() = 1 << 20;
 }
 
-TEST(Transport, AWayThatMemoryDoesNotHaveIsRefused) {
+TEST(Transport, RejectsUnsupportedMemory) {
   EXPECT_EQ(make_transport(*test_communicator(), Memory(), "auto")->name(), "MPI");
   EXPECT_THROW(make_transport(*test_communicator(), Memory(), "nccl"), Error);
   EXPECT_THROW(make_transport(*test_communicator(), Memory(), "staged"), Error);
   EXPECT_NE(why_no_nccl(*test_communicator(), Memory()), "");
 }
 
-TEST(Transport, NcclWantsAGpuForEachRank) {
+TEST(Transport, NcclNeedsOneGpuPerRank) {
   EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
   EXPECT_EQ(
       why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
-      "NCCL wants a GPU for each rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, or use --exchange mpi");
+      "NCCL wants a GPU for each rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, or use transport mpi");
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// NCCL under the exchange: a round is one group of sends and receives on a stream beside the queue's, so that kernels run while
-// messages travel. Events order the two streams; the host waits for neither.
+// The transport nccl. A round is one group of sends and receives on a separate stream, so kernels overlap with communication. Events order
+// the two streams, and the host waits for neither.
 #include "comm/exchange/transport.h"
 
 #include <cuda_runtime_api.h>
@@ -19,13 +19,13 @@ namespace skewbench::exchange {
 namespace {
 
 [[noreturn]] void nccl_failed(const char* call, ncclResult_t result, ncclComm_t comm, const char* file, int line) {
-  const char* said = ncclGetLastError(comm);
+  const char* detail = ncclGetLastError(comm);
   const std::string& context = error_context();
-  fail("{} failed: {}{}{} at {}:{}{}{}", call, ncclGetErrorString(result), said && *said ? ": " : "", said ? said : "", file, line,
+  fail("{} failed: {}{}{} at {}:{}{}{}", call, ncclGetErrorString(result), detail && *detail ? ": " : "", detail ? detail : "", file, line,
        context.empty() ? "" : ", ", context);
 }
 
-/// NCCL_CALL(comm, ncclSend(...)): evaluated once.
+/// Evaluates an NCCL call once and throws if it fails: NCCL_CALL(comm, ncclSend(...)).
 #define NCCL_CALL(comm, ...)                                                                                      \
   do {                                                                                                            \
     const ncclResult_t nccl_call_result_ = (__VA_ARGS__);                                                         \
@@ -41,10 +41,10 @@ class NcclTransport : public Transport {
       if (communicator.rank() == 0) NCCL_CALL(nullptr, ncclGetUniqueId(&id));
     });
     MPI_CALL(MPI_Bcast(&id, sizeof id, MPI_BYTE, 0, communicator.handle()));
-    // Ranks wait for each other in here, so they cannot agree on its outcome: an error of one has to end the others.
+    // This call blocks until all ranks join, so agree() cannot guard it. An error on one rank must abort the others.
     NCCL_CALL(nullptr, ncclCommInitRank(&comm_, communicator.size(), id, communicator.rank()));
   }
-  // While an error of this rank unwinds, the others may never answer: only abort ends what is under way.
+  // Abort during stack unwinding, because the other ranks may never respond.
   ~NcclTransport() override {
     if (comm_) (void)(std::uncaught_exceptions() == exceptions_ ? ncclCommDestroy(comm_) : ncclCommAbort(comm_));
   }
@@ -55,20 +55,20 @@ class NcclTransport : public Transport {
     return fmt::format("NCCL {}.{}.{}", version / 10000, version % 10000 / 100, version % 100);
   }
 
-  void begin(int, const std::vector<Parcel>& sends, std::vector<Parcel>& receives, int64_t) override {
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
     is_awaited_ = true;
     ready_.record(memory().queue().stream());
     ready_.hold(stream_.get());
     if (sends.empty() && receives.empty()) return;
-    ncclResult_t first = ncclSuccess;  // a group that was started is ended, whatever went wrong in it
+    ncclResult_t first = ncclSuccess;  // always end the group, then report the first error
     const auto keep = [&](ncclResult_t result) {
       if (first == ncclSuccess) first = result;
     };
     NCCL_CALL(comm_, ncclGroupStart());
-    for (const Parcel& parcel : sends)
-      keep(ncclSend(parcel.data, static_cast<std::size_t>(parcel.bytes), ncclInt8, parcel.rank, comm_, stream_.get()));
-    for (const Parcel& parcel : receives)
-      keep(ncclRecv(parcel.data, static_cast<std::size_t>(parcel.bytes), ncclInt8, parcel.rank, comm_, stream_.get()));
+    for (const Message& message : sends)
+      keep(ncclSend(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_, stream_.get()));
+    for (const Message& message : receives)
+      keep(ncclRecv(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_, stream_.get()));
     keep(ncclGroupEnd());
     if (first != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", first, comm_, __FILE__, __LINE__);
   }
@@ -84,17 +84,17 @@ class NcclTransport : public Transport {
     return kWhole;
   }
   bool release() override { return progress() == kWhole; }
-  std::vector<Missing> missing() const override { return {}; }  // the device waits, not the host
+  std::vector<PendingMessage> missing() const override { return {}; }  // the device waits, not the host
 
  private:
   ncclComm_t comm_ = nullptr;
-  int exceptions_;  // in flight when this was made
+  int exceptions_;  // uncaught exceptions at construction
   device::OwnedStream stream_;
   device::Event ready_, done_;
   bool is_awaited_ = false;
 };
 
-/// A name that the selected GPU alone has, on any host.
+/// Returns a name for the selected GPU that is unique across hosts.
 std::string name_of_gpu() {
   int index = 0;
   cudaDeviceProp properties{};
@@ -112,7 +112,7 @@ std::string name_of_gpu() {
 bool has_nccl() { return true; }
 
 std::string why_no_nccl(const Communicator& communicator, Memory memory) {
-  if (!memory.on_device()) return "NCCL moves device memory: --exchange nccl wants --device cuda";
+  if (!memory.on_device()) return "NCCL needs vectors on a CUDA device";
   constexpr int kLength = 320;
   std::array<char, kLength> mine{};
   std::vector<char> all(static_cast<std::size_t>(kLength * communicator.size()));

@@ -1,10 +1,9 @@
-// Between ranks of one host nothing is sent: a rank writes down where its vectors lie in its arena (kernels/device/arena.h), and the others
-// read them there. Every rank writes to its own arena alone; it maps those of the others for reading.
+// The transport shared: ranks on one host read each other's vectors in place. A sender publishes the offsets of its vectors in its arena
+// (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only. Other hosts are reached over MPI.
 //
-// Two ranks number the rounds in which the one sends to the other. The sender raises `sent` when the list of a round is complete, the
-// receiver `read` when it has read what the list names. Before the sender writes the next list, or changes a vector, it waits for that
-// (release). What does not lie in an arena, as the program's own numbers, is copied there first, and so are short messages, which
-// the receiver copies, too: that is quicker than a second word between the two.
+// Each pair of ranks counts its rounds. The sender increments `sent` when its list of offsets is complete. The receiver increments `read`
+// when it has finished reading. The sender waits for this before it changes the list or a vector (release). Data outside the arena is first
+// copied into it. Short messages are copied on both sides, which is faster than waiting for the acknowledgement.
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -26,25 +25,25 @@ namespace {
 
 constexpr int64_t kShort = 4096;  // bytes
 
-/// Where a vector lies, from the beginning of the sender's arena.
+/// The position of a vector in the sender's arena.
 struct Extent {
   int64_t offset, bytes;
 };
 
-/// What one rank tells one other.
-struct alignas(kAlignment) Note {
-  std::atomic<int64_t> sent;  ///< rounds
-  int64_t list;               ///< of the last one: where its places are, in `first` if they fit there, for one cache line to say it all
+/// The control block that one rank writes for one peer.
+struct alignas(kAlignment) Mailbox {
+  std::atomic<int64_t> sent;  ///< rounds published
+  int64_t list;               ///< offset of the last round's extents; short lists use `first`, in the same cache line
   Extent first[3];
-  alignas(kAlignment) std::atomic<int64_t> read;  ///< rounds of the other one
+  alignas(kAlignment) std::atomic<int64_t> read;  ///< rounds of the peer that this rank has read
 };
 static_assert(std::atomic<int64_t>::is_always_lock_free);
 
-/// How others find a rank's arena.
-struct Card {
+/// The information needed to map a rank's arena.
+struct ArenaInfo {
   int rank, process, file;
   uint64_t inode;
-  int64_t bytes, notes;
+  int64_t bytes, mailboxes;
 };
 
 uint64_t inode_of(int file) {
@@ -55,41 +54,41 @@ uint64_t inode_of(int file) {
 /// Another rank of this host.
 struct Peer {
   const std::byte* arena;
-  const Note* theirs;  ///< to this rank
-  Note* ours;          ///< to that one
+  const Mailbox* theirs;  ///< written by the peer
+  Mailbox* ours;          ///< written by this rank
   Buffer<Extent> list;
   Buffer<std::byte> copies;
-  std::vector<const Parcel*> sends{};
-  std::vector<Parcel*> receives{};
+  std::vector<const Message*> sends{};
+  std::vector<Message*> receives{};
   int64_t sent = 0, received = 0;  ///< rounds
-  topology::Edge edge{};           ///< one that was sent on, and how much, for who waits too long
+  topology::Edge edge{};           ///< edge and size of one sent message, for hang reports
   int64_t bytes = 0;
-  bool has_come = true, has_read = true;
-  bool is_lent = false;  ///< the last list names memory of the caller's
+  bool has_arrived = true, has_read = true;
+  bool is_lent = false;  ///< the last list points into the caller's memory
 };
 
 class SharedTransport : public Transport {
  public:
   SharedTransport(const Communicator& communicator, Memory memory, const Communicator& host)
       : Transport(communicator, memory), host_(host.handle()),
-        notes_(static_cast<Note*>(arena().allocate(host_.size() * static_cast<int64_t>(sizeof(Note))))),
+        mailboxes_(static_cast<Mailbox*>(arena().allocate(host_.size() * static_cast<int64_t>(sizeof(Mailbox))))),
         peer_of_(static_cast<std::size_t>(communicator.size()), -1), exceptions_(std::uncaught_exceptions()) {
-    const Card own{communicator.rank(), getpid(), arena().file(), inode_of(arena().file()), arena().bytes(), offset_of(notes_)};
-    std::vector<Card> cards(static_cast<std::size_t>(host_.size()));
-    MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, cards.data(), sizeof own, MPI_BYTE, host_.handle()));
+    const ArenaInfo own{communicator.rank(), getpid(), arena().file(), inode_of(arena().file()), arena().bytes(), offset_of(mailboxes_)};
+    std::vector<ArenaInfo> infos(static_cast<std::size_t>(host_.size()));
+    MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, infos.data(), sizeof own, MPI_BYTE, host_.handle()));
     agree(communicator, [&] {
       for (int i = 0; i < host_.size(); ++i) {
         if (i == host_.rank()) continue;
-        const Card& card = cards[static_cast<std::size_t>(i)];
-        const std::byte* const begin = map(card);
-        peer_of_[static_cast<std::size_t>(card.rank)] = static_cast<int>(peers_.size());
-        peers_.push_back({begin, reinterpret_cast<const Note*>(begin + card.notes) + host_.rank(), notes_ + i, Buffer<Extent>(memory),
-                          Buffer<std::byte>(memory)});
+        const ArenaInfo& info = infos[static_cast<std::size_t>(i)];
+        const std::byte* const begin = map(info);
+        peer_of_[static_cast<std::size_t>(info.rank)] = static_cast<int>(peers_.size());
+        peers_.push_back({begin, reinterpret_cast<const Mailbox*>(begin + info.mailboxes) + host_.rank(), mailboxes_ + i,
+                          Buffer<Extent>(memory), Buffer<std::byte>(memory)});
       }
     });
-    if (host_.size() < communicator.size()) remote_ = make_transport(communicator, memory, "mpi");
+    if (host_.size() < communicator.size()) remote_ = make_mpi_transport(communicator, memory, /*is_staged=*/false);
   }
-  // While an error of this rank unwinds, the others may never read: waiting for them would hide it for ever.
+  // Do not wait during stack unwinding: the other ranks may never read, which would hide the error.
   ~SharedTransport() override {
     if (std::uncaught_exceptions() == exceptions_)
       for (Peer& peer : peers_) await_read(peer);
@@ -99,46 +98,46 @@ class SharedTransport : public Transport {
   std::string name() const override { return remote_ ? "shared memory within a host, MPI between hosts" : "shared memory"; }
   bool reads_in_place(int rank, int64_t bytes) const override { return bytes > kShort && peer_of_[static_cast<std::size_t>(rank)] >= 0; }
 
-  void begin(int connection, const std::vector<Parcel>& sends, std::vector<Parcel>& receives, int64_t longest) override {
-    REQUIRE(is_released_, "parcels are sent before the last ones were read");
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
+    REQUIRE(is_released_, "messages are sent before the last ones were read");
     is_released_ = false;
     remote_sends_.clear(), remote_receives_.clear();
-    for (const Parcel& parcel : sends) {
-      if (Peer* const peer = find(parcel.rank)) peer->sends.push_back(&parcel);
-      else remote_sends_.push_back(parcel);
+    for (const Message& message : sends) {
+      if (Peer* const peer = find(message.rank)) peer->sends.push_back(&message);
+      else remote_sends_.push_back(message);
     }
-    for (Parcel& parcel : receives) {
-      if (Peer* const peer = find(parcel.rank)) peer->receives.push_back(&parcel);
-      else remote_receives_.push_back(parcel);
+    for (Message& message : receives) {
+      if (Peer* const peer = find(message.rank)) peer->receives.push_back(&message);
+      else remote_receives_.push_back(message);
     }
     for (Peer& peer : peers_) {
-      if (!peer.sends.empty()) tell(peer);
-      if (!peer.receives.empty()) ++peer.received, peer.has_come = false;
+      if (!peer.sends.empty()) publish(peer);
+      if (!peer.receives.empty()) ++peer.received, peer.has_arrived = false;
     }
-    if (remote_) remote_->begin(connection, remote_sends_, remote_receives_, longest);
+    if (remote_) remote_->begin(remote_sends_, remote_receives_);
   }
 
   int64_t progress() override {
     bool is_whole = true;
-    for (Peer& peer : peers_) is_whole = (peer.has_come || take(peer)) && is_whole;
-    const int64_t from_afar = remote_ ? remote_->progress() : kWhole;
-    return is_whole ? from_afar : 0;
+    for (Peer& peer : peers_) is_whole = (peer.has_arrived || try_receive(peer)) && is_whole;
+    const int64_t remote_bytes = remote_ ? remote_->progress() : kWhole;
+    return is_whole ? remote_bytes : 0;
   }
 
   bool release() override {
     bool is_free = true;
     for (Peer& peer : peers_) {
-      if (!peer.receives.empty()) say_read(peer);
+      if (!peer.receives.empty()) acknowledge(peer);
       is_free = (is_read(peer) || !peer.is_lent) && is_free;
     }
     return is_released_ = (!remote_ || remote_->release()) && is_free;
   }
 
-  std::vector<Missing> missing() const override {
-    std::vector<Missing> all;
+  std::vector<PendingMessage> missing() const override {
+    std::vector<PendingMessage> all;
     for (const Peer& peer : peers_) {
-      if (!peer.has_come)
-        for (const Parcel* parcel : peer.receives) all.push_back({parcel->edge.from, parcel->edge.to, parcel->bytes});
+      if (!peer.has_arrived)
+        for (const Message* message : peer.receives) all.push_back({message->edge.from, message->edge.to, message->bytes});
       else if (peer.receives.empty() && !peer.has_read) all.push_back({peer.edge.from, peer.edge.to, peer.bytes, /*is_sent=*/true});
     }
     if (remote_) std::ranges::copy(remote_->missing(), std::back_inserter(all));
@@ -148,7 +147,7 @@ class SharedTransport : public Transport {
  private:
   Arena& arena() const { return *memory().arena(); }
   int64_t offset_of(const void* pointer) const {
-    REQUIRE(arena().holds(pointer), "the memory that ranks of a host share is full: {} bytes", arena().bytes());
+    REQUIRE(arena().holds(pointer), "the shared memory arena of {} bytes is full", arena().bytes());
     return arena().offset_of(pointer);
   }
   Peer* find(int rank) {
@@ -156,17 +155,16 @@ class SharedTransport : public Transport {
     return at < 0 ? nullptr : &peers_[static_cast<std::size_t>(at)];
   }
 
-  const std::byte* map(const Card& card) {
-    const int opened = open(fmt::format("/proc/{}/fd/{}", card.process, card.file).c_str(), O_RDONLY | O_CLOEXEC);
-    REQUIRE(opened >= 0, "the memory of rank {} cannot be read by the others of its host: {}", card.rank, std::strerror(errno));
-    const bool is_its = inode_of(opened) == card.inode;  // in containers of their own, ranks number processes differently
-    void* const begin = mmap(nullptr, static_cast<std::size_t>(card.bytes), PROT_READ, MAP_SHARED | MAP_NORESERVE, opened, 0);
+  const std::byte* map(const ArenaInfo& info) {
+    const int opened = open(fmt::format("/proc/{}/fd/{}", info.process, info.file).c_str(), O_RDONLY | O_CLOEXEC);
+    REQUIRE(opened >= 0, "cannot open the shared memory of rank {}: {}", info.rank, std::strerror(errno));
+    const bool is_same_file = inode_of(opened) == info.inode;  // ranks in separate containers see different process ids
+    void* const begin = mmap(nullptr, static_cast<std::size_t>(info.bytes), PROT_READ, MAP_SHARED | MAP_NORESERVE, opened, 0);
     const int why = errno;
     close(opened);
-    REQUIRE(begin != MAP_FAILED, "{} bytes of rank {} cannot be mapped: {}", card.bytes, card.rank, std::strerror(why));
-    mapped_.emplace_back(begin, card.bytes);
-    REQUIRE(is_its, "the memory of rank {} cannot be read by the others of its host: process {} is another one here", card.rank,
-            card.process);
+    REQUIRE(begin != MAP_FAILED, "{} bytes of rank {} cannot be mapped: {}", info.bytes, info.rank, std::strerror(why));
+    mapped_.emplace_back(begin, info.bytes);
+    REQUIRE(is_same_file, "cannot open the shared memory of rank {}: id {} refers to a different process here", info.rank, info.process);
     return static_cast<const std::byte*>(begin);
   }
 
@@ -177,64 +175,64 @@ class SharedTransport : public Transport {
     wait_until([&] { return is_read(peer); }, [this] { return missing(); });
   }
 
-  /// Writes the list of a round, over the last one.
-  void tell(Peer& peer) {
+  /// Publishes this round's list of extents, replacing the previous one.
+  void publish(Peer& peer) {
     await_read(peer);
-    const auto is_copied = [this](const Parcel* parcel) { return parcel->bytes <= kShort || !arena().holds(parcel->data); };
+    const auto is_copied = [this](const Message* message) { return message->bytes <= kShort || !arena().holds(message->data); };
     int64_t to_copy = 0;
-    for (const Parcel* parcel : peer.sends)
-      if (is_copied(parcel)) to_copy += round_up(parcel->bytes, kAlignment);
+    for (const Message* message : peer.sends)
+      if (is_copied(message)) to_copy += round_up(message->bytes, kAlignment);
     peer.is_lent = false;
     std::byte* copy = peer.copies.at_least(to_copy);
-    Note& note = *peer.ours;
-    Extent* const places = peer.sends.size() <= std::size(note.first) ? note.first : peer.list.at_least(std::ssize(peer.sends));
+    Mailbox& mailbox = *peer.ours;
+    Extent* const extents = peer.sends.size() <= std::size(mailbox.first) ? mailbox.first : peer.list.at_least(std::ssize(peer.sends));
     for (std::size_t i = 0; i < peer.sends.size(); ++i) {
-      const Parcel& parcel = *peer.sends[i];
-      const void* data = parcel.data;
-      if (is_copied(&parcel)) {
-        data = std::memcpy(copy, data, static_cast<std::size_t>(parcel.bytes));
-        copy += round_up(parcel.bytes, kAlignment);
+      const Message& message = *peer.sends[i];
+      const void* data = message.data;
+      if (is_copied(&message)) {
+        data = std::memcpy(copy, data, static_cast<std::size_t>(message.bytes));
+        copy += round_up(message.bytes, kAlignment);
       } else {
         peer.is_lent = true;
       }
-      places[i] = {offset_of(data), parcel.bytes};
+      extents[i] = {offset_of(data), message.bytes};
     }
-    note.list = offset_of(places);
+    mailbox.list = offset_of(extents);
     peer.edge = peer.sends.front()->edge, peer.bytes = peer.sends.front()->bytes;
     peer.sends.clear();
     peer.has_read = false;
-    note.sent.store(++peer.sent, std::memory_order_release);
+    mailbox.sent.store(++peer.sent, std::memory_order_release);
   }
 
-  static void say_read(Peer& peer) {
+  static void acknowledge(Peer& peer) {
     peer.ours->read.store(peer.received, std::memory_order_release);
     peer.receives.clear();
   }
 
-  /// Reads it, if it is there.
-  static bool take(Peer& peer) {
+  /// Reads the peer's list. Returns false if it has not been published yet.
+  static bool try_receive(Peer& peer) {
     if (peer.theirs->sent.load(std::memory_order_acquire) < peer.received) return false;
-    const Extent* place = reinterpret_cast<const Extent*>(peer.arena + peer.theirs->list);
+    const Extent* extent = reinterpret_cast<const Extent*>(peer.arena + peer.theirs->list);
     bool is_read = true;
-    for (Parcel* parcel : peer.receives) {
-      REQUIRE(place->bytes == parcel->bytes, "worker {} sends worker {} {} bytes, which expects {}", parcel->edge.from, parcel->edge.to,
-              place->bytes, parcel->bytes);
-      const std::byte* const data = peer.arena + place++->offset;
-      if (parcel->data) std::memcpy(parcel->data, data, static_cast<std::size_t>(parcel->bytes));
-      else parcel->data = const_cast<std::byte*>(data), is_read = false;
+    for (Message* message : peer.receives) {
+      REQUIRE(extent->bytes == message->bytes, "worker {} sends worker {} {} bytes instead of the expected {}", message->edge.from,
+              message->edge.to, extent->bytes, message->bytes);
+      const std::byte* const data = peer.arena + extent++->offset;
+      if (message->data) std::memcpy(message->data, data, static_cast<std::size_t>(message->bytes));
+      else message->data = const_cast<std::byte*>(data), is_read = false;
     }
-    if (is_read) say_read(peer);
-    return peer.has_come = true;
+    if (is_read) acknowledge(peer);
+    return peer.has_arrived = true;
   }
 
   const Communicator host_;
-  Note* const notes_;  // [rank of the host]; never released: others may look there after this is gone
+  Mailbox* const mailboxes_;  // [rank on this host]; never freed, because peers may read it after destruction
   std::vector<std::pair<void*, int64_t>> mapped_;
   std::vector<Peer> peers_;
   std::vector<int> peer_of_;           // [rank]: position in peers_, -1 on another host
   std::unique_ptr<Transport> remote_;  // to other hosts
-  std::vector<Parcel> remote_sends_, remote_receives_;
-  int exceptions_;  // in flight when this was made
+  std::vector<Message> remote_sends_, remote_receives_;
+  int exceptions_;  // uncaught exceptions at construction
   bool is_released_ = true;
 };
 

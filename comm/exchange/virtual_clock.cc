@@ -30,7 +30,7 @@ double VirtualClock::send(int from, int to, int64_t bytes) {
   return left;
 }
 
-void VirtualClock::go_round(const Communicator& communicator, int64_t rounds, double bytes) {
+void VirtualClock::run_ring_rounds(const Communicator& communicator, int64_t rounds, double bytes) {
   if (!runs()) return;
   double last = 0;
   for (int i = state_->first(); i < state_->last(); ++i) last = std::max(last, now(i));

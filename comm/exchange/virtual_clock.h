@@ -1,12 +1,12 @@
-// What the workers' clocks would show on the machines and links that the case names, whatever it runs on: for comparing in time where
-// nothing can be measured, and for what an algorithm decides by time, so that a run has the same bits everywhere.
+// Simulated time of each worker, based on the machine and link speeds of the case. It allows time comparisons without the hardware.
+// Algorithms base their timing decisions on it, so results are the same on every machine.
 //
-//   computing    samples x seconds a sample; updates and sums of vectors take no time
-//   messages     leave a worker one after the other, by ascending receiver, while it computes on: each takes latency + bytes / bandwidth.
-//                What one worker sends another in a round is one message; without bytes it is none
-//   a round      a worker goes on when it is done itself and its in-neighbours' messages have come, lost ones too: it notices then
-//   an all-reduce begins when the last worker is there, and takes the 2 (n-1) rounds of a ring with 1/n of the vector each, all of them
-//                as slow as the slowest link between neighbours i, i + 1
+//   computation  takes samples x seconds per sample. Updates and vector sums take no time.
+//   messages     leave a worker one at a time, by ascending receiver, while it keeps computing. Each takes latency + bytes / bandwidth.
+//                All bytes for one receiver in a round form one message. Empty messages are free.
+//   a round      ends for a worker when it has finished computing and all its incoming messages are due, including lost ones.
+//   all-reduce   starts when the last worker is ready. It takes 2 (n-1) ring rounds with 1/n of the vector each, at the speed of the
+//                slowest link between workers i and i + 1.
 #pragma once
 
 #include <vector>
@@ -18,17 +18,17 @@
 
 namespace skewbench::exchange {
 
-/// Of the machines and links of a case.
+/// The simulated machine and link speeds of a case.
 struct Speeds {
   SpreadValues sample_time;  ///< seconds for a sample's gradient, by worker
   SpreadValues latency;      ///< seconds, by sender and receiver
-  SpreadValues bandwidth;    ///< bytes a second, by sender and receiver
+  SpreadValues bandwidth;    ///< bytes per second, by sender and receiver
 };
 
-/// Of the workers of this rank. Stands still until start().
+/// The clocks of the local workers. They stay at 0 until start().
 class VirtualClock {
  public:
-  /// From 0 on. `speeds` must outlive it.
+  /// Starts the clocks at 0. `speeds` must outlive this object.
   void start(StateTable& state, const Placement& placement, const Speeds& speeds);
   bool runs() const { return speeds_ != nullptr; }
 
@@ -36,14 +36,13 @@ class VirtualClock {
   void wait_until(int worker, double seconds);
   void compute(int worker, double samples);
 
-  // For what moves messages.
-  /// A message leaves: returns when it comes.
+  // Sends a message and returns its arrival time.
   double send(int from, int to, int64_t bytes);
-  /// Collective. All wait for the last worker, then messages go round the ring of all workers so many times.
-  void go_round(const Communicator& communicator, int64_t rounds, double bytes);
+  /// Collective. Waits for the last worker, then adds the time of `rounds` rounds on a ring of all workers.
+  void run_ring_rounds(const Communicator& communicator, int64_t rounds, double bytes);
 
  private:
-  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // it is at; its last message has left at
+  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, end of the last send}
 
   const Speeds* speeds_ = nullptr;
   StateTable* state_ = nullptr;

@@ -1,4 +1,4 @@
-// The virtual clock against a simulation of all workers in one place: the same times on any number of ranks.
+// Tests the virtual clock against a single-process simulation, on several rank counts.
 // ranks: 1 2 3 5
 #include "comm/exchange/virtual_clock.h"
 
@@ -7,8 +7,7 @@
 #include <algorithm>
 
 #include "comm/exchange/all_gather.h"
-#include "comm/exchange/exchange.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/test_world.h"
 
 namespace skewbench::exchange {
 namespace {
@@ -26,30 +25,21 @@ Speeds example_speeds() {
           .bandwidth = values("normal:10:4", {2, 1e9}, Purpose::bandwidth)};
 }
 
-struct World {
-  explicit World(const char* name)
-      : topology(topology::make_topology(name, kWorkers)), placement(kWorkers, test_communicator()->size(), test_communicator()->rank()),
-        state(placement.first(), placement.last()), exchange(*test_communicator(), placement, topology, meter, state) {
-    meter.clock.start(state, placement, speeds);
-  }
+struct World : TestWorld {
+  explicit World(const char* name) : TestWorld(topology::make_topology(name, kWorkers)) { meter.clock.start(state, placement, speeds); }
   std::vector<double> times() {
     std::vector<double> local;
     for (int i = placement.first(); i < placement.last(); ++i) local.push_back(meter.clock.now(i));
     Meter uncounted{{}, {}, /*counts_bytes=*/false};
     return all_gather(*test_communicator(), placement, uncounted, local);
   }
-  topology::Topology topology;
-  Placement placement;
   Speeds speeds = example_speeds();
-  Meter meter;
-  StateTable state;
-  Exchange exchange;
 };
 
 int64_t samples_of(int worker, int64_t step) { return 1 + (worker + step) % 3; }
-int64_t length_of(int worker, int64_t step) { return (worker * 7 + step) % 4 * 5; }  // none now and then
+int64_t length_of(int worker, int64_t step) { return (worker * 7 + step) % 4 * 5; }  // sometimes empty
 
-TEST(VirtualClock, AWorkerGoesOnWhenItIsDoneAndItsNeighboursMessagesHaveCome) {
+TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
   for (const char* name : {"ring", "star", "complete", "exponential_one_peer"}) {
     World world(name);
     const int fixed = world.exchange.open({.name = "fixed", .element_bytes = 8, .bound = 3});
@@ -58,18 +48,13 @@ TEST(VirtualClock, AWorkerGoesOnWhenItIsDoneAndItsNeighboursMessagesHaveCome) {
     std::vector<double> now(kWorkers), left(kWorkers);
     for (int64_t step = 0; step < 6; ++step) {
       const bool has_fixed = step % 2 == 0;
-      const auto prepare = [&](bool that_cross) {  // as Run::overlap does
-        for (int i = world.placement.first(); i < world.placement.last(); ++i)
-          if (world.exchange.crosses(step, i) == that_cross) world.meter.clock.compute(i, static_cast<double>(samples_of(i, step)));
-      };
+      const auto prepare = [&](int i) { world.meter.clock.compute(i, static_cast<double>(samples_of(i, step))); };
       for (int i = world.placement.first(); i < world.placement.last(); ++i) {
         if (has_fixed) world.exchange.post(fixed, i, {content.data(), 3});
         world.exchange.post(growing, i, {content.data(), length_of(i, step)});
       }
-      prepare(true);
-      world.exchange.begin(step, has_fixed ? std::vector{growing, fixed} : std::vector{growing});
-      prepare(false);
-      world.exchange.end();
+      const auto channels = has_fixed ? std::vector{growing, fixed} : std::vector{growing};
+      world.exchange.overlap(step, prepare, [&] { world.exchange.begin(step, channels); }, [&] { world.exchange.end(); });
 
       for (int i = 0; i < kWorkers; ++i) now[static_cast<std::size_t>(i)] += static_cast<double>(samples_of(i, step)) * (i == 3 ? 10 : 1);
       std::vector<double> next = now;
@@ -89,10 +74,10 @@ TEST(VirtualClock, AWorkerGoesOnWhenItIsDoneAndItsNeighboursMessagesHaveCome) {
   }
 }
 
-TEST(VirtualClock, WhatGoesRoundTheRingWaitsForTheSlowestAndIsAsSlowAsTheSlowestLink) {
+TEST(VirtualClock, RingRoundsFollowTheSlowestWorkerAndLink) {
   World world("complete");
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.compute(i, 2);
-  world.meter.clock.go_round(*test_communicator(), 8, 40);
+  world.meter.clock.run_ring_rounds(*test_communicator(), 8, 40);
   double latency = 0, bandwidth = 1e9;
   for (int i = 0; i < kWorkers; ++i) {
     latency = std::max(latency, world.speeds.latency(i, (i + 1) % kWorkers));

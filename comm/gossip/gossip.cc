@@ -1,3 +1,5 @@
+// One round of gossip averaging. begin() posts each worker's vector to the exchange. end() forms the weighted sums as messages arrive,
+// with the mixing weights computed in comm/topology/mixing_weights.cc.
 #include "comm/gossip/gossip.h"
 
 #include <algorithm>
@@ -21,7 +23,7 @@ void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Ave
   exchange_.overlap(of, prepare, [&] { begin(of, std::move(vectors), std::move(number)); }, [&] { end(); });
 }
 
-/// For what no round has had so far.
+/// Opens the channels that this round needs and earlier rounds did not.
 template <class T>
 void Gossip<T>::open_channels() {
   const int lanes = exchange_.topology().lanes;
@@ -33,7 +35,7 @@ void Gossip<T>::open_channels() {
     for (int i = 0; packs() && i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory(), length);
   }
   if (!number_ || number_channel_ >= 0) return;
-  REQUIRE(lanes == 1, "a number that travels with vectors has one weight, but {} has {} lanes", exchange_.topology().name, lanes);
+  REQUIRE(lanes == 1, "push-sum needs a topology with one lane, but {} has {}", exchange_.topology().name, lanes);
   number_channel_ = exchange_.open({.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
 }
 
@@ -44,12 +46,12 @@ Buffer<T>& Gossip<T>::packed(int vector, int lane, int worker) {
 }
 
 template <class T>
-void Gossip<T>::pack(bool those_that_cross) {
+void Gossip<T>::pack(bool with_remote_receivers) {
   if (!packs()) return;
   const int lanes = exchange_.topology().lanes;
   const exchange::Placement& placement = exchange_.placement();
   for (int i = placement.first(); i < placement.last(); ++i) {
-    if (exchange_.crosses(phase_, i) != those_that_cross) continue;
+    if (exchange_.crosses(phase_, i) != with_remote_receivers) continue;
     for (int v = 0; v < std::ssize(vectors_); ++v)
       for (int lane = 0; lane < lanes; ++lane) {
         const mix::Input<T> input{vectors_[static_cast<std::size_t>(v)].source(i) + lane, lanes, T(1)};
@@ -66,7 +68,7 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   open_channels();
   const int lanes = exchange_.topology().lanes;
   const exchange::Placement& placement = exchange_.placement();
-  pack(/*those_that_cross=*/true);
+  pack(/*with_remote_receivers=*/true);
   for (int v = 0; v < std::ssize(vectors_); ++v)
     for (int lane = 0; lane < lanes; ++lane)
       for (int i = placement.first(); i < placement.last(); ++i)
@@ -79,7 +81,7 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   exchange_.begin(phase, channels);
 }
 
-/// Worker i's weights of itself and of what has arrived, until the next call.
+/// Returns worker i's mixing weights, renormalised if messages were lost. Valid until the next call.
 template <class T>
 const topology::MixingRow& Gossip<T>::row(int lane, int i) {
   const topology::Topology& topology = exchange_.topology();
@@ -96,11 +98,11 @@ const topology::MixingRow& Gossip<T>::row(int lane, int i) {
     arrived_.weight.push_back(all.weight[k]);
   }
   if (arrived_.worker.size() == all.worker.size()) return all;
-  for (double& weight : arrived_.weight) weight = kept > 0 ? weight * (sum / kept) : sum;  // 0: the own vector alone, without a weight
+  for (double& weight : arrived_.weight) weight = kept > 0 ? weight * (sum / kept) : sum;  // kept == 0: only a zero self-weight is left
   return arrived_;
 }
 
-/// Elements [begin, end) of each lane.
+/// Mixes elements [begin, end) of each lane.
 template <class T>
 void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   const int lanes = exchange_.topology().lanes;
@@ -131,7 +133,7 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
 template <class T>
 void Gossip<T>::mix_numbers() {
   const exchange::Placement& placement = exchange_.placement();
-  std::vector<double> next;  // others of this rank still read the old ones
+  std::vector<double> next;  // local neighbours still need the old values
   for (int i = placement.first(); i < placement.last(); ++i) {
     const topology::MixingRow& weights = row(0, i);
     next.push_back(0);
@@ -151,8 +153,8 @@ void Gossip<T>::end() {
     action();
     seconds += MPI_Wtime() - start;
   };
-  if (packs()) timed([&] { pack(/*those_that_cross=*/false); });
-  for (int64_t begin = 0; begin < count_;) {  // as messages come, from their beginning on
+  if (packs()) timed([&] { pack(/*with_remote_receivers=*/false); });
+  for (int64_t begin = 0; begin < count_;) {  // mix each piece as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     timed([&] { mix_vectors(begin, end); });
     begin = end;

@@ -2,14 +2,14 @@
 //
 // Sources: Xiao & Boyd, "Fast linear iterations for distributed averaging", 2004, section 4 (the weights); Lian et al.,
 // "Can decentralized algorithms outperform centralized algorithms?", NeurIPS 2017 (as the averaging step of D-PSGD).
-// The sum runs by ascending worker id, self in its place, in the scalar type with fused multiply-adds (kernels/mix), so
-// it is the same to the bit on any number of ranks; gossip_ref states it in plain loops over all workers.
+// The sum runs by ascending worker id, including i, in the scalar type with fused multiply-adds (kernels/mix). The result is therefore
+// bit-identical on any number of ranks.
 //
-// Where messages are lost, the weights of what is there, the worker's own included, grow by one factor until their sum is the row's
-// again: epfml/relaysgd since its commit 0e7551a. Before, the own weight was missing from that sum, and what was published diverged.
+// If messages are lost, the remaining weights, including the worker's own, are rescaled to the original row sum. This follows
+// epfml/relaysgd since commit 0e7551a. Earlier versions left the self-weight out of the sum, and the published runs diverged.
 //
-// With weights by column (topology::push_weights) and a number that travels along it is push-sum: Kempe, Dobra, Gehrke, "Gossip-based
-// computation of aggregate information", FOCS 2003; x_i / number_i goes to the mean on any strongly connected directed graph.
+// Column-stochastic weights (topology::push_weights) and a scalar `number` give push-sum (Kempe, Dobra, Gehrke, "Gossip-based computation
+// of aggregate information", FOCS 2003). x_i / number_i converges to the mean on any strongly connected graph.
 #pragma once
 
 #include <functional>
@@ -22,8 +22,7 @@
 
 namespace skewbench::gossip {
 
-/// What is averaged, and where the average goes: vectors of the local workers. A destination must overlap no source of the
-/// round, as workers of this rank read their neighbours' sources in place.
+/// Input and output vectors of the local workers. A destination must not overlap any source, because sources are read in place.
 template <class T>
 struct Averaged {
   exchange::VectorOf<const T> source;
@@ -33,44 +32,41 @@ struct Averaged {
 template <class T>
 class Gossip {
  public:
-  /// Averages the first `count` elements of workers' vectors, over the exchange's topology (all lanes and phases), with its weights or with
-  /// others: [phase * lanes + lane], as its graphs. The elements behind them, up to `length`, come along from the source.
+  /// Averages the first `count` elements over the exchange's topology. Further elements, up to `length`, are copied from the source.
+  /// `weights` replaces the topology's mixing weights and is indexed [phase * lanes + lane].
   Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {}, int64_t length = 0);
 
-  /// A round whose sources are still to be written: prepare(i) writes those of worker i, while the messages of others travel. Its phase is
-  /// its number among all rounds, unless another is given.
+  /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are in flight. The phase
+  /// defaults to the exchange's round count.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors, std::optional<int64_t> phase = {},
                exchange::VectorOf<double> number = nullptr);
 
-  /// One round over the graphs of `phase` mod period, with any number of vectors a worker; the same on every rank.
-  /// number(i): a double of worker i on the host, which is replaced by the same weighted sum; only where there is one lane.
+  /// Collective. Runs a round on the graphs of `phase` mod period, with any number of vectors per worker. number(i) is an optional host
+  /// scalar that is mixed in place with the same weights. It requires a single lane.
   void run(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number = nullptr);
 
-  /// The same in two halves: after begin() the sources that cross to other ranks (exchange.crosses()) are under way and must
-  /// not change until end() has returned. Those that stay may still be written in between.
-  void begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number = nullptr);
-  void end();
-
  private:
-  bool packs() const { return exchange_.topology().lanes > 1; }  // a message is contiguous
+  void begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number);
+  void end();
+  bool packs() const { return exchange_.topology().lanes > 1; }  // lanes are strided, but messages must be contiguous
   void open_channels();
   std::size_t at(int vector, int lane) const { return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane); }
   Buffer<T>& packed(int vector, int lane, int worker);
-  void pack(bool those_that_cross);
+  void pack(bool with_remote_receivers);
   const topology::MixingRow& row(int lane, int worker);
   void mix_vectors(int64_t begin, int64_t end);
   void mix_numbers();
 
   exchange::Exchange& exchange_;
   int64_t count_, length_;
-  std::vector<int> channels_;                    // [vector][lane], as many as the largest round so far
-  std::vector<Buffer<T>> packed_;                // [vector][lane][local worker] where there are lanes
-  std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane], as the topology's graphs
-  int64_t phase_ = 0;                            // of the round under way, as its vectors
+  std::vector<int> channels_;                    // [vector][lane], opened on demand
+  std::vector<Buffer<T>> packed_;                // [vector][lane][local worker], only with several lanes
+  std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane]
+  int64_t phase_ = 0;                            // this and the next two describe the current round
   std::vector<Averaged<T>> vectors_;
   exchange::VectorOf<double> number_;
-  int number_channel_ = -1;      // from the first round with numbers on
-  topology::MixingRow arrived_;  // where messages were lost: what row() gives
+  int number_channel_ = -1;      // opened on demand
+  topology::MixingRow arrived_;  // the result of row() after message loss
 };
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.

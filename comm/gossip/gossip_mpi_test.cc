@@ -1,4 +1,4 @@
-// Gossip over MPI against all workers in one process, bit for bit; and what averaging must do to means and distances.
+// Tests gossip against its reference, bit for bit, and the reference's convergence to the mean.
 // ranks: 1 2 3 5 8
 // full ranks: 1 2 3 4 5 6 7 8
 #include "comm/gossip/gossip.h"
@@ -8,92 +8,73 @@
 #include <cmath>
 #include <limits>
 
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/test_world.h"
 #include "comm/scheme_test_vectors.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::gossip {
 namespace {
 
-struct Case {
-  const char* topology;
-  int workers;
-};
-const Case kCases[] = {{"ring", 16},          {"ring", 9},
-                       {"chain", 11},         {"star", 10},
-                       {"complete", 8},       {"binary_tree", 16},
-                       {"torus", 12},         {"double_binary_trees", 12},
-                       {"exponential", 8},    {"exponential_one_peer", 16},
-                       {"social_network", 32}};
+const exchange::TestTopology kCases[] = {{"ring", 16},          {"ring", 9},
+                                         {"chain", 11},         {"star", 10},
+                                         {"complete", 8},       {"binary_tree", 16},
+                                         {"torus", 12},         {"double_binary_trees", 12},
+                                         {"exponential", 8},    {"exponential_one_peer", 16},
+                                         {"social_network", 32}};
 
-/// Six rounds on this rank's workers and on all in one process. A second vector, of ones, travels along and must stay what it is:
-/// the weights have the sum 1, whatever is lost.
+/// Compares six rounds with the reference. A second vector of ones must stay constant, because the weights sum to 1 even after losses.
 template <class T>
 void expect_same_bits(double loss) {
-  const exchange::Communicator& communicator = *exchange::test_communicator();
   constexpr int64_t kCount = 1037, kSteps = 6;
-  for (const Case& example : kCases) {
-    const auto topology = topology::make_topology(example.topology, example.workers);
-    const exchange::Placement placement(topology.workers, communicator.size(), communicator.rank());
-    exchange::Meter meter;
-    StateTable state(placement.first(), placement.last());
-    exchange::Exchange exchange(communicator, placement, topology, meter, state);
-    exchange.lose_messages(loss, 3);
-    Gossip<T> gossip(exchange, kCount);
+  for (const exchange::TestTopology& example : kCases) {
+    exchange::TestWorld world(example);
+    world.exchange.lose_messages(loss, 3);
+    Gossip<T> gossip(world.exchange, kCount);
     auto want = random_vectors<T>(example.workers, 0, kCount), mixed = want, x = want, next = want;
     auto ones = std::vector(want.size(), std::vector<T>(kCount, 1)), next_ones = ones;
-    const auto of = [](auto& vectors) { return [&](int i) { return vectors[static_cast<std::size_t>(i)].data(); }; };
     for (int64_t step = 0; step < kSteps; ++step) {
-      gossip.run(step, {{of(x), of(next)}, {of(ones), of(next_ones)}});
-      gossip_ref<T>(topology, step, want, mixed, [&](int from, int to, int lane) { return exchange.loses(from, to, lane, step); });
+      gossip.run(step, {{by_worker(x), by_worker(next)}, {by_worker(ones), by_worker(next_ones)}});
+      gossip_ref<T>(world.topology, step, want, mixed,
+                    [&](int from, int to, int lane) { return world.exchange.loses(from, to, lane, step); });
       std::swap(x, next);
       std::swap(ones, next_ones);
       std::swap(want, mixed);
     }
-    for (int i = placement.first(); i < placement.last(); ++i) {
+    expect_local_bits(world.placement, x, want, example.name);
+    for (int i = world.placement.first(); i < world.placement.last(); ++i) {
       const auto at = static_cast<std::size_t>(i);
-      const Comparison same = compare_bits(std::span<const T>(x[at]), std::span<const T>(want[at]));
-      EXPECT_TRUE(same.ok) << example.topology << " worker " << i << ": " << same.summary;
       const std::vector<T> one(kCount, 1);
       EXPECT_TRUE(compare(std::span<const T>(ones[at]), std::span<const T>(one), 20 * std::numeric_limits<T>::epsilon(), 0).ok);
     }
   }
 }
 
-TEST(Gossip, FloatEqualsTheOneProcessReferenceToTheBit) { expect_same_bits<float>(0); }
-TEST(Gossip, DoubleEqualsTheOneProcessReferenceToTheBit) { expect_same_bits<double>(0); }
-TEST(Gossip, WeightsOfWhatArrivedAreDividedByTheirSum) { expect_same_bits<double>(0.2); }
+TEST(Gossip, FloatMatchesTheReferenceBitwise) { expect_same_bits<float>(0); }
+TEST(Gossip, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(0); }
+TEST(Gossip, RenormalisesWeightsAfterMessageLoss) { expect_same_bits<double>(0.2); }
 
-// With these weights a worker of a ring keeps nothing of its own vector: without both messages that is all that it has.
-TEST(Gossip, AWorkerThatHearsNothingKeepsItsVector) {
-  const exchange::Communicator& communicator = *exchange::test_communicator();
-  const auto topology = topology::make_topology("ring", 8, "max_degree");
-  const exchange::Placement placement(8, communicator.size(), communicator.rank());
-  exchange::Meter meter;
-  StateTable state(placement.first(), placement.last());
-  exchange::Exchange exchange(communicator, placement, topology, meter, state);
-  exchange.lose_messages(1, 3);
-  Gossip<float> gossip(exchange, 1);
+// On a ring, max_degree gives a self-weight of zero. A worker that loses both messages must still keep its vector.
+TEST(Gossip, AWorkerThatLosesAllMessagesKeepsItsVector) {
+  exchange::TestWorld world(topology::make_topology("ring", 8, "max_degree"));
+  world.exchange.lose_messages(1, 3);
+  Gossip<float> gossip(world.exchange, 1);
   float x[8] = {0, 1, 2, 3, 4, 5, 6, 7}, next[8] = {};
   gossip.run(0, {{[&](int i) { return x + i; }, [&](int i) { return next + i; }}});
-  for (int i = placement.first(); i < placement.last(); ++i) EXPECT_EQ(next[i], x[i]);
+  for (int i = world.placement.first(); i < world.placement.last(); ++i) EXPECT_EQ(next[i], x[i]);
 }
 
 // A directed ring with two short cuts: its workers have one or two receivers and one or two senders.
-TEST(Gossip, WithANumberItIsPushSumOnAnyDirectedGraph) {
+TEST(Gossip, PushSumConvergesOnADirectedGraph) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
   const int n = 8;
   topology::Topology topology;
   topology.name = "short_cuts";
   topology.workers = n;
   topology.graphs = {topology::Graph(n, {{0, 1}, {1, 2}, {2, 3}, {3, 4}, {4, 5}, {5, 6}, {6, 7}, {7, 0}, {2, 6}, {5, 1}})};
-  const exchange::Placement placement(n, communicator.size(), communicator.rank());
   for (const double loss : {0.0, 0.2}) {
-    exchange::Meter meter;
-    StateTable state(placement.first(), placement.last());
-    exchange::Exchange exchange(communicator, placement, topology, meter, state);
-    exchange.lose_messages(loss, 3);
-    Gossip<double> gossip(exchange, 1, topology::push_weights(topology));
+    exchange::TestWorld world(topology);
+    world.exchange.lose_messages(loss, 3);
+    Gossip<double> gossip(world.exchange, 1, topology::push_weights(topology));
     std::vector<double> x(n), next(n), number(n, 1), ones(n, 1), next_ones(n);
     for (int i = 0; i < n; ++i) x[static_cast<std::size_t>(i)] = i;
     const auto of = [](auto& values) { return [&](int i) { return &values[static_cast<std::size_t>(i)]; }; };
@@ -103,9 +84,9 @@ TEST(Gossip, WithANumberItIsPushSumOnAnyDirectedGraph) {
       std::swap(ones, next_ones);
     }
     double sum = 0;
-    for (int i = placement.first(); i < placement.last(); ++i) {
+    for (int i = world.placement.first(); i < world.placement.last(); ++i) {
       const auto at = static_cast<std::size_t>(i);
-      EXPECT_NEAR(ones[at] / number[at], 1, 1e-12) << "worker " << i;  // the same sums, whatever is lost
+      EXPECT_NEAR(ones[at] / number[at], 1, 1e-12) << "worker " << i;  // both use the same weights, even after losses
       if (loss == 0) {
         EXPECT_NEAR(x[at] / number[at], 3.5, 1e-12) << "worker " << i;
       }
@@ -123,7 +104,7 @@ TEST(GossipReference, KeepsTheMeanAndContractsByTheSpectralRate) {
     const int n = 16;
     const auto topology = topology::make_topology(name, n);
     const auto spectrum = topology::spectrum(topology);
-    const double modulus = std::max(spectrum.second, std::fabs(spectrum.smallest));  // per step at most the largest |lambda| but 1
+    const double modulus = std::max(spectrum.second, std::fabs(spectrum.smallest));  // the largest |lambda| other than 1
     auto x = random_vectors<double>(n, 0, 50), mixed = x;
     const auto mean_and_distance = [&](std::vector<double>& mean) {
       mean.assign(50, 0);

@@ -1,3 +1,4 @@
+// One round of RelaySum. form_messages() and form_counts() compute what each worker sends, and mix() averages what it receives.
 #include "comm/relaysum/relaysum.h"
 
 #include <fmt/format.h>
@@ -11,8 +12,8 @@ namespace skewbench::relaysum {
 void require_trees(const topology::Topology& topology) {
   REQUIRE(topology.period == 1, "relaysum needs a fixed tree, but {} changes over {} steps", topology.name, topology.period);
   for (const topology::Graph& graph : topology.graphs)
-    REQUIRE(graph.is_tree(), "relaysum needs a tree, but {} of {} workers is none: it has {} directed edges where a tree has {}",
-            topology.name, topology.workers, graph.edges().size(), 2 * (topology.workers - 1));
+    REQUIRE(graph.is_tree(), "relaysum needs a tree, but {} of {} workers has {} directed edges where a tree has {}", topology.name,
+            topology.workers, graph.edges().size(), 2 * (topology.workers - 1));
 }
 
 template <class T>
@@ -57,7 +58,7 @@ std::vector<int> RelaySum<T>::channels(int64_t round) const {
   return all;
 }
 
-/// The messages of a round, as they lie in the state: some may still be written until the round ends.
+/// Posts a round's messages directly from the state. Those with local receivers may be written later.
 template <class T>
 void RelaySum<T>::post(int64_t round) {
   StateTable& state = exchange_.state();
@@ -76,12 +77,12 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
   source_ = std::move(source);
   const int64_t round = rounds();
   if (round > 0 && !exchange_.has_had_round(generation(0, round - 1).message_channel)) {
-    post(round - 1);  // the state is an earlier run's: what arrived then arrives again
+    post(round - 1);  // after a resume, resend the last round to refill the receive buffers
     exchange_.repeat(exchange_.state().template global<int64_t>(rounds_)[1], 0, channels(round - 1));
   }
   const double start = MPI_Wtime();
   form_counts();
-  form_messages(/*those_that_cross=*/true);
+  form_messages(/*with_remote_receivers=*/true);
   exchange_.meter().seconds.mix += MPI_Wtime() - start;
   post(round);
   exchange_.state().template global<int64_t>(rounds_)[1] = exchange_.rounds();
@@ -106,16 +107,16 @@ void RelaySum<T>::form_counts() {
   }
 }
 
-/// From each worker's own value and what came in the round before.
+/// Computes m_ij: worker i's own value plus the messages of the previous round from all neighbours except j.
 template <class T>
-void RelaySum<T>::form_messages(bool those_that_cross) {
+void RelaySum<T>::form_messages(bool with_remote_receivers) {
   const int64_t round = rounds();
   std::vector<mix::Input<T>> inputs;
   for (int id = 0; id < std::ssize(lanes_); ++id) {
     const Lane& lane = lanes_[static_cast<std::size_t>(id)];
     mix::Sums<T> messages(exchange_.memory(), lane.length, 1);
     for (const auto& [i, j] : lane.tree->edges()) {
-      if (!exchange_.placement().hosts(i) || exchange_.crosses(0, i) != those_that_cross) continue;
+      if (!exchange_.placement().hosts(i) || exchange_.crosses(0, i) != with_remote_receivers) continue;
       inputs.assign(1, {source_(i) + id, exchange_.topology().lanes, T(1)});
       for (const int k : lane.tree->in(i)) {
         if (k == j || round == 0) continue;
@@ -131,11 +132,11 @@ void RelaySum<T>::form_messages(bool those_that_cross) {
 template <class T>
 void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
   const double start = MPI_Wtime();
-  form_messages(/*those_that_cross=*/false);
+  form_messages(/*with_remote_receivers=*/false);
   exchange_.meter().seconds.mix += MPI_Wtime() - start;
   int64_t longest = 0;
   for (const Lane& lane : lanes_) longest = std::max(longest, lane.length);
-  for (int64_t begin = 0; begin < longest;) {  // as messages come, from their beginning on
+  for (int64_t begin = 0; begin < longest;) {  // mix each piece as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     const double mixing = MPI_Wtime();
     for (int id = 0; id < std::ssize(lanes_); ++id) mix(id, begin, end, destination, reference);
@@ -143,13 +144,13 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
     begin = end;
   }
   exchange_.end();
-  // Messages are read once more, when those of the next round are formed. Their senders write that generation again two rounds on, for
-  // which they need the next round of this rank: by then it is done with them.
+  // The next round reads these messages again, but releasing them is safe. Their senders overwrite this generation only two rounds later,
+  // after they have received this rank's next messages.
   exchange_.release();
   ++exchange_.state().template global<int64_t>(rounds_)[0];
 }
 
-/// x_i of every local worker, elements [begin, end) of a lane.
+/// Computes x_i of every local worker, for elements [begin, end) of a lane.
 template <class T>
 void RelaySum<T>::mix(int id, int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
                       const exchange::VectorOf<const T>& reference) {

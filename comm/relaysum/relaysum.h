@@ -5,8 +5,8 @@
 //     m_ij = v_i + sum over k in N(i), k != j, of the m_ki received in the step before,    c_ij = 1 + sum of those c_ki
 // and then forms, with C = 1 + sum_j c_ji of what it just received,
 //     x_i = (v_i + sum_j m_ji + (n - C) * reference) / n.
-// On a tree every worker's value reaches i once, as old as its distance. C = n after `diameter` steps; until then the
-// reference stands in for what has not arrived (the repository's default: the initial model).
+// On a tree, every value reaches i exactly once, delayed by its distance. C = n after `diameter` steps. Until then, `reference` replaces
+// the missing values. epfml/relaysgd uses the initial model by default.
 //
 // Sums run by ascending neighbour id in the scalar type, with weights 1/n and (n - C)/n applied by fused multiply-adds
 // (kernels/mix), so the result is the same to the bit on any number of ranks and in relaysum_ref.
@@ -19,24 +19,23 @@
 
 namespace skewbench::relaysum {
 
-/// Refuses a topology whose graphs are not trees: on a cycle a value would arrive again and again.
+/// Throws unless all graphs are trees. On a cycle, a value would be counted repeatedly.
 void require_trees(const topology::Topology& topology);
 
 template <class T>
 class RelaySum {
  public:
-  /// Over the first `count` elements; one tree per lane. Declares the messages in the exchange's state: per lane and directed edge
-  /// two generations, because neighbours of this rank still read the last one while the next is formed. Nothing else outlives a
-  /// round: from the same state the same rounds follow, also in a new exchange.
+  /// Averages the first `count` elements, with one tree per lane. Declares two generations of messages per lane and edge in the exchange's
+  /// state, because neighbours read one while the next is formed. That state is sufficient to resume a run.
   RelaySum(exchange::Exchange& exchange, int64_t count);
 
-  /// One round. source(i): v_i of every local worker; destination(i) receives x_i and must overlap no source.
-  /// reference(i) stands in for each value that has not arrived; nullptr: a zero. Without a reference x_i is divided by C_i, not n.
+  /// Runs one round. source(i) is v_i. destination(i) receives x_i and must not overlap any source. reference(i) replaces missing values,
+  /// and a null vector means zero. If `reference` itself is empty, the sum is divided by C_i instead of n.
   void run(const exchange::VectorOf<const T>& source, const exchange::VectorOf<T>& destination,
            const exchange::VectorOf<const T>& reference);
 
-  /// The same in two halves: after begin() the messages of workers that cross to other ranks (exchange.crosses()) are under way;
-  /// the sources of the others may still be written. None may change until end() has returned. reference(i) may be destination(i).
+  /// The two halves of run(). Sources of workers with remote receivers (exchange.crosses()) must be ready at begin(), the others at end().
+  /// They must then stay unchanged until end() returns. reference(i) may equal destination(i).
   void begin(exchange::VectorOf<const T> source);
   void end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
 
@@ -44,7 +43,7 @@ class RelaySum {
   int64_t count_of(int worker, int lane) const { return count_of(worker, lane, rounds() - 1); }
 
  private:
-  /// Last round's arrivals are still read while a round is under way, so the channels, too, alternate.
+  /// Channels alternate as well, because a round reads the messages of the previous one.
   struct Generation {
     int message_channel, count_channel;
     int messages, counts;  // state handles
@@ -59,30 +58,30 @@ class RelaySum {
   const Generation& generation(int lane, int64_t round) const { return lanes_[static_cast<std::size_t>(lane)].generations[round % 2]; }
   void post(int64_t round);
   void form_counts();
-  void form_messages(bool those_that_cross);
+  void form_messages(bool with_remote_receivers);
   void mix(int lane, int64_t begin, int64_t end, const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
   int64_t count_of(int worker, int lane, int64_t round) const;
   std::vector<int> channels(int64_t round) const;
 
   exchange::Exchange& exchange_;
   std::vector<Lane> lanes_;
-  int rounds_;  // state handle: rounds so far, whose parity says which generation is formed next; the last one's number in the exchange
-  exchange::VectorOf<const T> source_;  // of the round under way
+  int rounds_;                          // state handle: {completed rounds, the exchange's number for the last round}
+  exchange::VectorOf<const T> source_;  // of the current round
 };
 
-/// The same recursion for all workers in one process, kept by hand between steps.
+/// The same recursion for all workers in one process.
 template <class T>
 class RelaySumReference {
  public:
   explicit RelaySumReference(const topology::Topology& topology);
-  /// value[i], reference[i] -> average[i], all of the same length. No reference at all: divides by C_i.
+  /// Computes average[i] from value[i] and reference[i], all of the same length. Divides by C_i if `reference` is empty.
   void step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference, std::vector<std::vector<T>>& average,
             const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
 
  private:
   topology::Topology topology_;
   std::vector<std::vector<std::vector<T>>> messages_;  // [lane][edge of the tree][element], empty where nothing arrived
-  std::vector<std::vector<int64_t>> counts_;           // [lane][edge], 0 there
+  std::vector<std::vector<int64_t>> counts_;           // [lane][edge], 0 where nothing arrived
 };
 
 }  // namespace skewbench::relaysum

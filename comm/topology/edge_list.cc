@@ -18,7 +18,7 @@ constexpr std::string_view kBlank = " \t";
 
 std::string_view trimmed(std::string_view text) {
   const size_t first = text.find_first_not_of(kBlank);
-  if (first == std::string_view::npos) return text.substr(text.size());  // empty, but a place within the line
+  if (first == std::string_view::npos) return text.substr(text.size());  // empty, but still points into the line
   return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
 }
 
@@ -74,7 +74,7 @@ Graph read_edge_list(const std::string& path, int workers) {
     highest = std::max({highest, edge->from, edge->to});
     if (!is_directed && edge->from > edge->to) std::swap(edge->from, edge->to);
     const auto [first, is_added] = line_of.emplace(*edge, number);
-    REQUIRE(is_added, "edge list '{}', line {}: '{}' stands already in line {}", path, number, text, first->second);
+    REQUIRE(is_added, "edge list '{}', line {}: '{}' duplicates line {}", path, number, text, first->second);
   }
 
   std::vector<Edge> edges;

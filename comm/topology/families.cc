@@ -9,7 +9,7 @@ namespace skewbench::topology {
 
 namespace {
 
-/// The rows of the torus of that many workers, at most as many as its columns; 0 if there is none.
+/// Returns the number of rows of the torus, with rows <= columns, or 0 if no torus of this size exists.
 int torus_rows(int workers) {
   int rows = 0;
   for (int candidate = 3; candidate <= workers / candidate; ++candidate) {
@@ -18,7 +18,7 @@ int torus_rows(int workers) {
   return rows;
 }
 
-/// "9", or "12 and 15": the sizes with a torus next to one without.
+/// Formats the nearest valid torus sizes: "9", or "12 and 15".
 std::string torus_sizes_near(int workers) {
   int below = workers, above = workers;
   while (below > 0 && torus_rows(below) == 0) --below;
@@ -85,7 +85,7 @@ Graph binary_tree(int workers, bool mirrored) {
 
 Circulant torus(int workers) {
   const int rows = torus_rows(workers);
-  REQUIRE(rows > 0, "a torus of {} workers does not exist, as both sides need at least 3; near it are {}", workers,
+  REQUIRE(rows > 0, "a torus of {} workers does not exist, as both sides need at least 3; nearest sizes: {}", workers,
           torus_sizes_near(workers));
   const int columns = workers / rows;
   return {{rows, columns}, {1, columns - 1, columns, (rows - 1) * columns}};

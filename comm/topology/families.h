@@ -1,5 +1,4 @@
-// The named families of graphs behind make_topology. Each takes a number of workers that is at least one and returns
-// its graph or a sentence about the sizes it has.
+// The graph families behind make_topology(). Each function takes a positive number of workers and throws if that size is unsupported.
 #pragma once
 
 #include <string>
@@ -17,13 +16,13 @@ Graph undirected(int workers, const std::vector<Edge>& pairs);
 Circulant ring(int workers);      ///< i with i +- 1 modulo n; two workers are one pair
 Graph chain(int workers);         ///< i with i +- 1
 Graph star(int workers);          ///< 0 with all others
-Circulant complete(int workers);  ///< everyone with everyone
+Circulant complete(int workers);  ///< all pairs
 
 /// Node 0 is an extra root above node 1; node w >= 1 has the parent w / 2 (relaysgd topologies.py,
 /// BinaryTreeTopology). The mirror image renames i to n - 1 - i, so that inner nodes become leaves.
 Graph binary_tree(int workers, bool mirrored);
 
-/// Rows x columns >= 3, wrapped round; of all factorisations the one nearest to a square. Worker r * columns + c.
+/// A periodic grid, as square as possible, with both sides at least 3. Worker r * columns + c is in row r and column c.
 Circulant torus(int workers);
 
 /// i sends to i + 2^k modulo n for every 2^k < n.
@@ -36,24 +35,24 @@ std::vector<Circulant> exponential_one_peer(int workers);
 /// first, in the order of networkx.davis_southern_women_graph().
 Graph social_network(int workers);
 
-/// Its spanning tree: the union of the shortest paths from the root, of several the lexicographically first (relaysgd
-/// topologies.py, SocialNetworkTreeTopology). An empty root is 0.
+/// A shortest-path tree of the social network. Ties go to the lexicographically first path (relaysgd topologies.py,
+/// SocialNetworkTreeTopology). An empty `root` means 0.
 Graph social_network_tree(int workers, const std::string& root);
 
 /// Reads the edge list that make_topology describes.
 Graph read_edge_list(const std::string& path, int workers);
 
-/// A named topology before its edges are listed, for any number of workers that its trees have room for.
+/// A topology whose circulant graphs are not expanded into edges, so that it can be very large.
 struct Outline {
   const char* sentence;
   int lanes;
   std::vector<std::variant<Circulant, Graph>> graphs;  ///< [phase * lanes + lane]
 };
 
-/// Of at least one worker. Refuses what make_topology refuses, but for too many workers.
+/// Requires at least one worker. Throws like make_topology(), but has no upper limit on the number of workers.
 Outline outline(const std::string& name, int workers);
 
-/// As mixing_matrix(graph), of which this is row 0, and spectrum(steps).
+/// Row 0 of mixing_matrix(), and spectrum(), for circulant graphs.
 MixingRow mixing_row(const Circulant& graph, const std::string& weights);
 Spectrum spectrum(const std::vector<Circulant>& phases, const std::string& weights);
 

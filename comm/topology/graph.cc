@@ -8,18 +8,18 @@ namespace skewbench::topology {
 
 namespace {
 
-constexpr int64_t kMostSteps = 300'000'000;  // from a worker to a neighbour in search of the diameter: about a second
+constexpr int64_t kMaxEdgeVisits = 300'000'000;  // edge visits allowed for finding the diameter: about a second
 
-/// What a breadth-first search from one worker finds.
+/// The result of a breadth-first search.
 struct Reach {
-  int workers = 0;    ///< reached, itself included
-  int farthest = 0;   ///< one of them
-  int hops = 0;       ///< to it
-  int64_t steps = 0;  ///< along edges that it took
+  int workers = 0;    ///< workers reached, including the start
+  int farthest = 0;   ///< a worker at maximum distance
+  int hops = 0;       ///< its distance
+  int64_t steps = 0;  ///< edges visited
 };
 
-/// Follows the edges from `start`, or runs against them. Stops as soon as everyone is found: on a complete graph the
-/// diameter then costs O(n^2), not O(n^3).
+/// Searches from `start`, along or against the edges. Stops once all workers are found, so the diameter of a complete graph costs O(n^2)
+/// instead of O(n^3).
 Reach reach(const Graph& graph, int start, bool against_edges) {
   std::vector<int> hops(static_cast<size_t>(graph.workers()), -1);
   std::vector<int> queue = {start};
@@ -83,7 +83,7 @@ int Graph::edge_index(int from, int to) const {
 }
 
 bool Graph::is_symmetric() const {
-  // The sorted senders and receivers of a worker are the same list for all workers at once.
+  // A graph is symmetric if every worker's sorted senders equal its sorted receivers.
   return first_receiver_ == first_sender_ && receivers_ == senders_;
 }
 
@@ -94,17 +94,17 @@ bool Graph::is_tree() const { return std::ssize(edges_) == 2 * (int64_t{workers_
 std::optional<int> Graph::diameter() const {
   const Reach first = reach(*this, 0, false);
   if (first.workers < workers_) return -1;
-  if (is_tree()) return reach(*this, first.farthest, false).hops;  // an end of a longest path is farthest from anyone
-  const auto sees_alike = [this](const Grid& grid, int worker) {
+  if (is_tree()) return reach(*this, first.farthest, false).hops;  // in a tree, the farthest worker ends a longest path
+  const auto matches_worker_0 = [this](const Grid& grid, int worker) {
     return out(worker).size() == out(0).size() &&
            std::ranges::all_of(out(0), [&](int to) { return std::ranges::binary_search(out(worker), grid.moved(worker, to)); });
   };
-  if (grid_seen_alike(workers_, sees_alike)) return first.hops;
+  if (find_invariant_grid(workers_, matches_worker_0)) return first.hops;
 
   int longest = first.hops;
   int64_t steps = first.steps;
   for (int worker = 1; worker < workers_; ++worker) {
-    if (steps > kMostSteps) return {};
+    if (steps > kMaxEdgeVisits) return {};
     const Reach reached = reach(*this, worker, false);
     if (reached.workers < workers_) return -1;
     longest = std::max(longest, reached.hops);

@@ -1,5 +1,4 @@
-// Graphs and matrices that look the same from every worker: ring, torus, exponential and complete graphs, and whatever is
-// read from a file and is one of them.
+// Translation-invariant (circulant) graphs and matrices: rings, tori, exponential and complete graphs, also when read from a file.
 #pragma once
 
 #include <optional>
@@ -7,21 +6,21 @@
 
 namespace skewbench::topology {
 
-/// The workers as rows x columns, wrapped round: worker r * columns + c. One row is a circle.
+/// Workers on a periodic grid, numbered r * columns + c. A single row is a ring.
 struct Grid {
   int rows, columns;
 
-  /// The worker that lies from `worker` as `other` lies from worker 0.
+  /// Adds the grid coordinates of two workers.
   int moved(int worker, int other) const {
     const int row = (worker / columns + other / columns) % rows, column = (worker % columns + other % columns) % columns;
     return row * columns + column;
   }
-  /// From where worker 0 lies as `worker` lies from worker 0.
+  /// Negates the grid coordinates of a worker.
   int opposite(int worker) const { return (rows - worker / columns) % rows * columns + (columns - worker % columns) % columns; }
 };
 
-/// A graph in which worker w sends to moved(w, r) for each r of `receivers`, the ascending receivers of worker 0: all that there is to know
-/// about it, of any size, also where its edges would fill the memory.
+/// A graph in which worker w sends to moved(w, r) for each r in `receivers`, the sorted receivers of worker 0. This also represents graphs
+/// whose edge lists would not fit in memory.
 struct Circulant {
   Grid grid;
   std::vector<int> receivers;
@@ -30,14 +29,14 @@ struct Circulant {
   std::vector<int> senders() const;  ///< to worker 0, ascending
 };
 
-/// The first grid on which every worker sees what worker 0 sees, by the caller's `sees_alike(grid, worker)`.
-template <class SeesAlike>
-std::optional<Grid> grid_seen_alike(int workers, SeesAlike sees_alike) {
+/// Returns the first grid on which `matches_worker_0(grid, worker)` holds for all workers: each has worker 0's neighbourhood, translated.
+template <class Predicate>
+std::optional<Grid> find_invariant_grid(int workers, Predicate matches_worker_0) {
   for (int rows = 1; rows <= workers / rows; ++rows) {
     if (workers % rows != 0) continue;
     const Grid grid{rows, workers / rows};
     int worker = 1;
-    while (worker < workers && sees_alike(grid, worker)) ++worker;
+    while (worker < workers && matches_worker_0(grid, worker)) ++worker;
     if (worker >= workers) return grid;
   }
   return {};

@@ -8,8 +8,8 @@ namespace skewbench::topology {
 
 namespace {
 
-/// [phase * lanes + lane], or nothing if one of them looks different from different workers.
-std::optional<std::vector<Circulant>> seen_alike(const Outline& topology) {
+/// Returns the graphs, indexed [phase * lanes + lane], if all are circulant.
+std::optional<std::vector<Circulant>> as_circulants(const Outline& topology) {
   std::vector<Circulant> graphs;
   for (const auto& graph : topology.graphs) {
     if (!std::holds_alternative<Circulant>(graph)) return {};
@@ -21,7 +21,7 @@ std::optional<std::vector<Circulant>> seen_alike(const Outline& topology) {
 }  // namespace
 
 std::vector<Traffic> traffic(const Outline& topology, double vector_bytes) {
-  if (const auto graphs = seen_alike(topology)) {
+  if (const auto graphs = as_circulants(topology)) {
     double messages = 0;
     for (const Circulant& graph : *graphs) messages += static_cast<double>(graph.receivers.size()) / static_cast<double>(graphs->size());
     return {{messages, messages * vector_bytes}};
@@ -61,14 +61,14 @@ std::optional<int> tree_diameter(const Outline& topology) {
 }
 
 Spectrum spectrum(const Outline& topology, const std::string& weights) {
-  if (const auto graphs = seen_alike(topology)) return spectrum(*graphs, weights);
+  if (const auto graphs = as_circulants(topology)) return spectrum(*graphs, weights);
   const Graph& graph = std::get<Graph>(topology.graphs[0]);
   constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
   return why_no_weights(graph).empty() ? spectrum(mixing_matrix(graph, weights)) : Spectrum{false, kNan, kNan};
 }
 
-double gossip_steps(const Spectrum& of_a_period, int period, double accuracy) {
-  const auto& [is_symmetric, second, smallest, multiplications, residual] = of_a_period;
+double gossip_steps(const Spectrum& period_spectrum, int period, double accuracy) {
+  const auto& [is_symmetric, second, smallest, multiplications, residual] = period_spectrum;
   if (std::isnan(second) || (is_symmetric && std::isnan(smallest))) return second + smallest;
   const double rate = is_symmetric ? std::max(second, -smallest) : second;
   if (rate > 1 - 1e-15) return std::numeric_limits<double>::infinity();  // 1, to rounding

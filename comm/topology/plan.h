@@ -1,7 +1,7 @@
-// What a step's exchange would take on many machines that nobody has to have, and how many steps bring the workers together.
+// A cost model that predicts the exchange time per step and the number of steps to consensus, for any number of workers.
 //
-// The model is that of comm/exchange/virtual_clock.h with all links alike: a worker's messages leave one after the other, each takes
-// latency + bytes / bandwidth, what it sends another one in a step is one message, and computing takes no time.
+// It is the model of comm/exchange/virtual_clock.h with identical links. A worker sends one message per receiver and step, one at a time.
+// Each takes latency + bytes / bandwidth. Computation takes no time.
 #pragma once
 
 #include <optional>
@@ -15,27 +15,27 @@ struct Traffic {
   double messages = 0, bytes = 0;
 };
 
-/// What each worker sends in a step, mean over a period, if its vector has so many bytes: one entry where all send the same.
+/// Returns each worker's traffic per step, averaged over a period. Returns a single entry if all workers send the same.
 std::vector<Traffic> traffic(const Outline& topology, double vector_bytes);
 
 struct Links {
   double latency;    ///< seconds
-  double bandwidth;  ///< bytes a second
+  double bandwidth;  ///< bytes per second
   double seconds(const Traffic& sent) const { return sent.messages * latency + sent.bytes / bandwidth; }
 };
 
-/// Of an all-reduce by reduce-scatter and all-gather, the same for every worker: round a ring, or with as few messages as there can be.
+/// Traffic per worker of a reduce-scatter and all-gather, on a ring or with the minimum number of messages.
 Traffic ring_all_reduce(int workers, double vector_bytes);
 Traffic shortest_all_reduce(int workers, double vector_bytes);
 
-/// The largest one of the trees that the lanes of a topology are; nothing if one is no tree. Relay sum knows the mean after so many steps.
+/// Returns the largest diameter over the lanes if all are trees. RelaySum reaches the mean after that many steps.
 std::optional<int> tree_diameter(const Outline& topology);
 
-/// Of a whole period of gossip. Everything NaN where a graph has no such weights.
+/// Returns the spectrum of one period of gossip. Its values are NaN if a graph has no mixing weights.
 Spectrum spectrum(const Outline& topology, const std::string& weights);
 
-/// After how many steps of gossip the workers' distance from their mean has surely fallen to `accuracy` of what it was, in the 2-norm:
-/// whole periods. Infinite if it never does, NaN if the spectrum is not resolved.
-double gossip_steps(const Spectrum& of_a_period, int period, double accuracy);
+/// Returns an upper bound on the gossip steps, in whole periods, that shrink the 2-norm distance from the mean by the factor `accuracy`.
+/// The result is infinite without convergence, and NaN if the spectrum is unresolved.
+double gossip_steps(const Spectrum& period_spectrum, int period, double accuracy);
 
 }  // namespace skewbench::topology

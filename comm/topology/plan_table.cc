@@ -7,18 +7,60 @@
 #include <optional>
 #include <vector>
 
-#include "comm/topology/measured.h"
 #include "comm/topology/plan.h"
 #include "kernels/base/error.h"
+#include "kernels/base/hdf5_handles.h"
 #include "kernels/base/names.h"
 
 namespace skewbench::topology {
 
 namespace {
 
+using hdf5::Handle;
+
+/// A comm_bench result file (results/schema.md).
+class BenchFile {
+ public:
+  explicit BenchFile(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
+
+  Links links() const { return {fact("latency_s"), fact("bandwidth_limit")}; }
+
+  double fact(const char* name) const {
+    const std::string text = hdf5::read_text(file_, name).value_or("");
+    REQUIRE(!text.empty(), "{} has no {}: it is not a result of comm_bench on several ranks", path_, name);
+    return parse_number(text, fmt::format("{} of {}", name, path_));
+  }
+
+  std::vector<double> numbers(const char* name) const { return column<double>(name, H5T_NATIVE_DOUBLE); }
+
+  std::vector<std::string> texts(const char* name) const {
+    const Handle type = hdf5::text_type();
+    std::vector<std::string> texts;
+    for (char* const text : column<char*>(name, type)) {
+      texts.emplace_back(text == nullptr ? "" : text);
+      H5free_memory(text);
+    }
+    return texts;
+  }
+
+ private:
+  template <class T>
+  std::vector<T> column(const char* name, hid_t type) const {
+    const Handle set(H5Dopen2(file_, fmt::format("rows/{}", name).c_str(), H5P_DEFAULT), H5Dclose);
+    REQUIRE(set.is_open(), "{} is not a result of comm_bench: its rows have no {}", path_, name);
+    const Handle space = hdf5::take(H5Dget_space(set), H5Sclose, "column {} of {} cannot be read", name, path_);
+    std::vector<T> values(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
+    hdf5::check(H5Dread(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "column {} of {} cannot be read", name, path_);
+    return values;
+  }
+
+  std::string path_;
+  Handle file_;
+};
+
 struct Row {
   std::string name;
-  std::vector<Traffic> sent;  ///< by each worker, or the same by all
+  std::vector<Traffic> sent;  ///< per worker, or one entry for all
   double steps;               ///< to consensus
   std::string reason;
 };
@@ -41,7 +83,7 @@ void print_rows(const char* scheme, const char* reason, const std::vector<Row>& 
   }
 }
 
-/// Nothing if there is no such graph of so many workers.
+/// Returns nothing if the topology does not exist at this size.
 std::optional<Outline> outline_if_any(const std::string& name, int workers) {
   try {
     return outline(name, workers);
@@ -50,7 +92,7 @@ std::optional<Outline> outline_if_any(const std::string& name, int workers) {
   }
 }
 
-/// The sum over the workers of a rank, which do one thing after the other; of the rank that needs longest.
+/// Returns the time of the slowest rank. The workers of a rank send one after the other.
 double slowest_rank(const std::vector<Traffic>& sent, int workers, int ranks, const Links& links) {
   double slowest = 0;
   for (int rank = 0, worker = 0; rank < ranks; ++rank) {
@@ -64,25 +106,25 @@ double slowest_rank(const std::vector<Traffic>& sent, int workers, int ranks, co
 
 }  // namespace
 
-void print_plans(const std::string& name, const Wishes& wishes) {
-  constexpr int kMost = 10'000'000;  // trees have their edges in memory: 2 GB
-  const int workers = wishes.workers;
+void print_plans(const std::string& name, const PlanOptions& options) {
+  constexpr int kMost = 10'000'000;  // the edges of such a tree take 2 GB
+  const int workers = options.workers;
   std::string needed;
   if (workers == 0) needed += " --workers 16";
-  if (wishes.latency.empty() && wishes.from.empty()) needed += " --latency 25us";
-  if (wishes.bandwidth.empty() && wishes.from.empty()) needed += " --bandwidth 10GB/s";
-  if (wishes.model.empty()) needed += " --model 40MB";
+  if (options.latency.empty() && options.from.empty()) needed += " --latency 25us";
+  if (options.bandwidth.empty() && options.from.empty()) needed += " --bandwidth 10GB/s";
+  if (options.model.empty()) needed += " --model 40MB";
   REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
   REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
-  REQUIRE(wishes.accuracy > 0 && wishes.accuracy < 1, "the accuracy of consensus is between 0 and 1, not {}", wishes.accuracy);
+  REQUIRE(options.accuracy > 0 && options.accuracy < 1, "the accuracy of consensus must be between 0 and 1, not {}", options.accuracy);
   Links links{};
-  if (!wishes.from.empty()) links = read_measured(wishes.from).links;
-  if (wishes.from.empty() || !wishes.latency.empty()) links.latency = parse_quantity(wishes.latency, "--latency", kTimes);
-  if (wishes.from.empty() || !wishes.bandwidth.empty()) links.bandwidth = parse_quantity(wishes.bandwidth, "--bandwidth", kSpeeds);
-  const double bytes = parse_quantity(wishes.model, "--model", kSizes);
-  REQUIRE(links.latency >= 0 && links.bandwidth > 0, "messages cannot take {} s and {} bytes/s", links.latency, links.bandwidth);
+  if (!options.from.empty()) links = BenchFile(options.from).links();
+  if (options.from.empty() || !options.latency.empty()) links.latency = parse_quantity(options.latency, "--latency", kTimes);
+  if (options.from.empty() || !options.bandwidth.empty()) links.bandwidth = parse_quantity(options.bandwidth, "--bandwidth", kSpeeds);
+  const double bytes = parse_quantity(options.model, "--model", kSizes);
+  REQUIRE(links.latency >= 0 && links.bandwidth > 0, "invalid link: latency {} s, bandwidth {} bytes/s", links.latency, links.bandwidth);
 
-  if (!name.empty()) static_cast<void>(outline(name, workers));  // what is named must be there
+  if (!name.empty()) static_cast<void>(outline(name, workers));  // throws if the named topology is invalid
 
   std::vector<Row> gossip, relay_sum;
   std::string notes, missing;
@@ -99,8 +141,8 @@ void print_plans(const std::string& name, const Wishes& wishes) {
       relay_sum.push_back({family, traffic(*topology, bytes), static_cast<double>(*diameter), std::to_string(*diameter)});
       continue;
     }
-    const Spectrum values = spectrum(*topology, wishes.weights);
-    const double steps = gossip_steps(values, static_cast<int>(topology->graphs.size()), wishes.accuracy);
+    const Spectrum values = spectrum(*topology, options.weights);
+    const double steps = gossip_steps(values, static_cast<int>(topology->graphs.size()), options.accuracy);
     gossip.push_back({family, traffic(*topology, bytes), steps, std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
     if (values.multiplications > 0)
       notes += fmt::format("# {}: the gap is {}resolved by Lanczos's method, its residual is {:.1g}\n", family,
@@ -110,41 +152,49 @@ void print_plans(const std::string& name, const Wishes& wishes) {
 
   fmt::print(
       "# {} workers with {} each, links of {} and {}; 1 MB is 10^6 bytes\n"
-      "# A worker's messages leave one after the other, each takes latency + bytes /\n"
-      "# bandwidth: the busiest worker's links decide how long a step's exchange takes.\n"
-      "# Consensus: with gossip ({} weights) the distance from the mean is\n"
-      "# {} of what it was (--accuracy), with the others it is 0.\n",
-      workers, quantity_text(bytes, kSizes), quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), wishes.weights,
-      wishes.accuracy);
+      "# A worker sends one message at a time, each in latency + bytes / bandwidth.\n"
+      "# The busiest worker determines the exchange time of a step.\n"
+      "# Consensus: gossip ({} weights) shrinks the distance from the mean\n"
+      "# to {} of its initial value (--accuracy). The other schemes are exact.\n",
+      workers, quantity_text(bytes, kSizes), quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), options.weights,
+      options.accuracy);
   print_rows("gossip", "gap", gossip, links);
   print_rows("relay sum", "diameter", relay_sum, links);
   print_rows(
       "all-reduce", "messages",
-      {{"round a ring", {ring}, 1, fmt::format("{}", ring.messages)}, {"by halving", {shortest}, 1, fmt::format("{}", shortest.messages)}},
+      {{"on a ring", {ring}, 1, fmt::format("{}", ring.messages)}, {"by halving", {shortest}, 1, fmt::format("{}", shortest.messages)}},
       links);
-  if (!missing.empty()) notes += fmt::format("# not of {} workers: {}\n", workers, missing);
+  if (!missing.empty()) notes += fmt::format("# unavailable for {} workers: {}\n", workers, missing);
   fmt::print("{}{}", notes.empty() ? "" : "#\n", notes);
 }
 
 void print_measured(const std::string& path) {
-  const Measured measured = read_measured(path);
+  const BenchFile file(path);
+  const Links links = file.links();
+  const auto verdict = file.texts("verdict"), name = file.texts("case"), memory = file.texts("memory"), topologies = file.texts("topology"),
+             operations = file.texts("operation");
+  const auto worker_counts = file.numbers("workers"), ranks = file.numbers("ranks"), bytes = file.numbers("bytes"),
+             seconds = file.numbers("t_p50_s"), oversubscribed = file.numbers("oversubscribed");
   fmt::print(
       "# Links of {} and {}, measured between two ranks. Predicted: the\n"
       "# workers of a rank send one after the other, a message takes latency + bytes /\n"
       "# bandwidth.\n#\n"
       "# {:<50}{:>9}{:>10}{:>7}\n",
-      quantity_text(measured.links.latency, kTimes), quantity_text(measured.links.bandwidth, kSpeeds), "case", "measured", "predicted",
-      "ratio");
+      quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), "case", "measured", "predicted", "ratio");
   std::vector<double> ratios;
-  for (const auto& [name, topology, operation, way, workers, ranks, bytes, seconds, is_oversubscribed] : measured.rows) {
-    // Not compared: messages of fewer bits, and an exchange of which nothing is made, which within a rank moves no byte.
-    if (workers < 2 || workers > 16 || operation.find(':') != std::string::npos || operation == "exchange" || way == "baseline") continue;
-    const auto sent = operation == "all_reduce" ? std::vector{ring_all_reduce(workers, bytes)}
-                                                : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes);
-    const double predicted = slowest_rank(sent, workers, ranks, measured.links);
-    ratios.push_back(seconds / predicted);
-    fmt::print("{:<52}{:>9}{:>10}{:>7.2f}{}\n", name, quantity_text(seconds, kTimes), quantity_text(predicted, kTimes), ratios.back(),
-               is_oversubscribed ? "*" : "");
+  for (std::size_t k = 0; k < verdict.size(); ++k) {
+    const std::string &operation = operations.at(k), &topology = topologies.at(k);
+    const int workers = static_cast<int>(worker_counts.at(k));
+    if (verdict[k] != "PASSED" || memory.at(k) != "host" || workers < 2 || workers > 16) continue;
+    // The model does not cover codecs, the baseline, or a bare exchange, which moves no bytes within a rank.
+    if (operation.find(':') != std::string::npos || operation == "exchange" || name.at(k).find("/host/baseline/") != std::string::npos)
+      continue;
+    const auto sent = operation == "all_reduce" ? std::vector{ring_all_reduce(workers, bytes.at(k))}
+                                                : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
+    const double predicted = slowest_rank(sent, workers, static_cast<int>(ranks.at(k)), links);
+    ratios.push_back(seconds.at(k) / predicted);
+    fmt::print("{:<52}{:>9}{:>10}{:>7.2f}{}\n", name[k], quantity_text(seconds[k], kTimes), quantity_text(predicted, kTimes), ratios.back(),
+               oversubscribed.at(k) > 0 ? "*" : "");
   }
   REQUIRE(!ratios.empty(), "{} has no case of 2 to 16 workers that passed", path);
   std::ranges::sort(ratios);

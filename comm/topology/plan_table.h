@@ -1,22 +1,22 @@
-// The table of what a step's exchange and consensus would take with every topology (plan.h).
+// Prints the cost model's predictions (plan.h) for every topology.
 #pragma once
 
 #include <string>
 
 namespace skewbench::topology {
 
-/// As typed: numbers with units.
-struct Wishes {
+/// Command-line values. Quantities include their units.
+struct PlanOptions {
   int workers = 0;
   std::string latency, bandwidth, model, weights = "metropolis";
-  std::string from;  ///< a result file of comm_bench, whose latency and bandwidth stand in for those that are empty
+  std::string from;  ///< a comm_bench result file, which supplies the default latency and bandwidth
   double accuracy = 0.01;
 };
 
-/// Prints a line for each family that there is for so many workers; `name` may be empty, or give one of them its argument.
-void print_plans(const std::string& name, const Wishes& wishes);
+/// Prints a line for each family that exists at this size. The optional `name` supplies the argument of one family.
+void print_plans(const std::string& name, const PlanOptions& options);
 
-/// Prints what comm_bench measured with 2 to 16 workers beside what this model says of the same cases.
+/// Prints the times that comm_bench measured with 2 to 16 workers next to the model's predictions.
 void print_measured(const std::string& path);
 
 }  // namespace skewbench::topology

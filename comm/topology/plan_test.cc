@@ -1,4 +1,4 @@
-// What planning computes without edges against the graphs themselves, and lines of its table by hand.
+// Tests the cost model against explicit graphs and hand-computed values.
 #include "comm/topology/plan.h"
 
 #include <gtest/gtest.h>
@@ -49,7 +49,7 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
         diameter = std::max(diameter, graph.diameter().value());
       }
       for (int i = 0; i < n; ++i) {
-        double seconds = 0;  // of every edge that i sends over, in a step
+        double seconds = 0;  // worker i's sending time per step
         for (int j = 0; j < n; ++j) {
           double vectors = 0;
           for (const Graph& graph : topology.graphs) vectors += graph.edge_index(i, j) >= 0;
@@ -124,8 +124,7 @@ std::string write_result(const std::string& name) {
                                                                        {"verdict", {"PASSED", "PASSED"}},
                                                                        {"memory", {"host", "host"}},
                                                                        {"topology", {"ring@lazy", "star"}},
-                                                                       {"operation", {"gossip", "relay_sum"}},
-                                                                       {"way", {"auto", "auto"}}})
+                                                                       {"operation", {"gossip", "relay_sum"}}})
     write(column, text, values.data());
   for (const auto& [column, values] : std::vector<std::pair<const char*, std::array<double, 2>>>{
            {"workers", {8, 8}}, {"ranks", {8, 3}}, {"bytes", {40e6, 4}}, {"t_p50_s", {12.075e-3, 450e-6}}, {"oversubscribed", {0, 1}}})
@@ -141,23 +140,23 @@ std::string printed(const std::function<void()>& print) {
 }
 
 TEST(Plan, TheTableTakesMeasuredLinks) {
-  Wishes wishes{.workers = 16, .latency = "", .bandwidth = "", .model = "40MB", .from = write_result("plan_test.h5")};
-  const std::string table = printed([&] { print_plans("", wishes); });
+  PlanOptions options{.workers = 16, .latency = "", .bandwidth = "", .model = "40MB", .from = write_result("plan_test.h5")};
+  const std::string table = printed([&] { print_plans("", options); });
   EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.05 ms        89     716 ms    0.05075\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.4 ms         2     121 ms          2\n"), std::string::npos) << table;
-  wishes.from = "";
-  EXPECT_REFUSED(print_plans("", wishes), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
-  EXPECT_REFUSED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
-  wishes.latency = "1s", wishes.bandwidth = "1B/s";
-  EXPECT_REFUSED(print_plans("rnig", wishes), "did you mean 'ring'");
+  options.from = "";
+  EXPECT_REJECTED(print_plans("", options), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
+  EXPECT_REJECTED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
+  options.latency = "1s", options.bandwidth = "1B/s";
+  EXPECT_REJECTED(print_plans("rnig", options), "did you mean 'ring'");
 }
 
-TEST(Plan, MeasuredTimesStandBesidePredictions) {
+TEST(Plan, ComparesMeasurementsWithPredictions) {
   // Ring: 2 messages of 4.025 ms from each rank. Star: the first rank has workers 0, 1 and 2, who send 7, 1 and 1 messages of 25 us.
   const std::string table = printed([] { print_measured(write_result("plan_test.h5")); });
   EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.05 ms   1.50\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us    225 us   2.00*\n"), std::string::npos) << table;
-  EXPECT_REFUSED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 is not a readable HDF5 file");
+  EXPECT_REJECTED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 is not a readable HDF5 file");
 }
 
 }  // namespace

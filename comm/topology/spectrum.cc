@@ -1,7 +1,6 @@
-// Spectra of mixing matrices. Where every worker sees the same, waves are the eigenvectors and each eigenvalue is a sum over
-// one row. A chain's matrix is tridiagonal. Everything else is reduced to a tridiagonal matrix by Lanczos's method, as far as a
-// bounded number of multiplications allows. Of a tridiagonal matrix only the ends of the spectrum are wanted: bisection with
-// Sturm counts.
+// Spectra of mixing matrices. A circulant matrix has Fourier modes as eigenvectors, so each eigenvalue is a sum over one row. A chain's
+// matrix is tridiagonal. Other matrices are reduced to tridiagonal form by the Lanczos method, with bounded work. The extreme eigenvalues
+// of a tridiagonal matrix are found by bisection with Sturm counts.
 #include <algorithm>
 #include <cmath>
 #include <complex>
@@ -22,14 +21,14 @@ using Steps = std::span<const MixingMatrix>;
 using Vector = std::vector<double>;
 
 constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
-constexpr int64_t kMostMultiplications = 200'000'000;  // of a weight with a number: about half a second
+constexpr int64_t kMaxMultiplications = 200'000'000;  // scalar multiplications: about half a second
 
 double weight_of(const MixingRow& row, int worker) {
   const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), worker);
   return at != row.worker.end() && *at == worker ? row.weight[static_cast<size_t>(at - row.worker.begin())] : 0;
 }
 
-/// Whether entry(row i, k) holds for all entries that are not zero.
+/// Whether entry(i, j, weight) holds for all stored entries.
 template <class Entry>
 bool all_entries(const MixingMatrix& matrix, Entry entry) {
   for (size_t i = 0; i < matrix.rows.size(); ++i)
@@ -39,7 +38,7 @@ bool all_entries(const MixingMatrix& matrix, Entry entry) {
 }
 
 std::optional<Grid> grid_of(Steps steps) {
-  return grid_seen_alike(static_cast<int>(steps[0].rows.size()), [&](const Grid& grid, int worker) {
+  return find_invariant_grid(static_cast<int>(steps[0].rows.size()), [&](const Grid& grid, int worker) {
     return std::ranges::all_of(steps, [&](const MixingMatrix& matrix) {
       const MixingRow& first = matrix.rows[0];
       const MixingRow& row = matrix.rows[static_cast<size_t>(worker)];
@@ -51,19 +50,19 @@ std::optional<Grid> grid_of(Steps steps) {
   });
 }
 
-/// The vectors exp(2 pi i (a r / rows + b c / columns)) are eigenvectors of every step, with the sums of its row 0 over them.
+/// The modes exp(2 pi i (a r / rows + b c / columns)) are eigenvectors of every step. The eigenvalues are the Fourier transform of row 0.
 Spectrum spectrum_on_grid(const std::vector<MixingRow>& steps, const Grid& grid, bool is_symmetric) {
   const int64_t n = int64_t{grid.rows} * grid.columns;
   const auto& weight = steps[0].weight;
   if (steps.size() == 1 && std::ssize(weight) == n &&
       std::all_of(weight.begin() + 1, weight.end(), [&](double each) { return each == weight[1]; }))
-    return {true, weight[0] - weight[1], weight[0] - weight[1]};  // everyone with everyone: the sums are the same over all waves
+    return {true, weight[0] - weight[1], weight[0] - weight[1]};  // complete graph: all non-constant modes have the same eigenvalue
   std::vector<std::complex<double>> roots;
   for (int64_t k = 0; k < n; ++k) roots.push_back(std::polar(1.0, 2 * std::numbers::pi * static_cast<double>(k) / static_cast<double>(n)));
-  double largest = -std::numeric_limits<double>::infinity(), smallest = 1;  // the wave of length 0 has the eigenvalue 1
-  for (int64_t wave = 1; wave < n; ++wave) {
-    if (grid.opposite(static_cast<int>(wave)) < wave) continue;  // has the conjugate value
-    const int64_t a = wave / grid.columns * grid.columns, b = wave % grid.columns * grid.rows;
+  double largest = -std::numeric_limits<double>::infinity(), smallest = 1;  // the constant mode has eigenvalue 1
+  for (int64_t mode = 1; mode < n; ++mode) {
+    if (grid.opposite(static_cast<int>(mode)) < mode) continue;  // has the conjugate value
+    const int64_t a = mode / grid.columns * grid.columns, b = mode % grid.columns * grid.rows;
     std::complex<double> value = 1;
     for (const MixingRow& row : steps) {
       std::complex<double> sum = 0;
@@ -85,7 +84,7 @@ struct Tridiagonal {
 
 /// How many eigenvalues lie below x: the number of negative pivots of T - x I.
 size_t eigenvalues_below(const Tridiagonal& t, double x) {
-  constexpr double kTiny = std::numeric_limits<double>::min();  // stands in for a zero pivot
+  constexpr double kTiny = std::numeric_limits<double>::min();  // replaces a zero pivot
   size_t count = 0;
   double pivot = 1;
   for (size_t i = 0; i < t.diagonal.size(); ++i) {
@@ -111,8 +110,8 @@ double eigenvalue(const Tridiagonal& t, size_t rank) {
   return high;
 }
 
-/// How far `value`, an eigenvalue of T, may be from one of the matrix that Lanczos's method has reduced to T so far, with
-/// `beta` for the next coupling: the residual of its eigenvector, formed from the last entry up, the way in which it grows.
+/// Bounds the distance from `value`, an eigenvalue of T, to the spectrum of the original matrix. `beta` is the next Lanczos coupling. The
+/// bound is the residual of the eigenvector, which is computed from the last entry upwards, the direction in which it grows.
 double distance_to_spectrum(const Tridiagonal& t, double beta, double value) {
   double entry = 1, under = 0, last = 1, squares = 1;
   for (size_t i = t.diagonal.size() - 1; i > 0; --i) {
@@ -166,7 +165,7 @@ struct Operator {
 
 double dot(const Vector& a, const Vector& b) { return std::inner_product(a.begin(), a.end(), b.begin(), 0.0); }
 
-/// Takes out the eigenvectors of the eigenvalue 1 that every mixing matrix has: the constant ones, in each part of n numbers.
+/// Projects out the constant eigenvector, whose eigenvalue is always 1, from each block of n entries.
 void remove_means(Vector& x, size_t n) {
   for (auto part = x.begin(); part != x.end(); part += static_cast<int64_t>(n)) {
     const double mean = std::accumulate(part, part + static_cast<int64_t>(n), 0.0) / static_cast<double>(n);
@@ -174,7 +173,7 @@ void remove_means(Vector& x, size_t n) {
   }
 }
 
-/// Without orthogonalising again: that only finds eigenvalues twice, and the ends of the spectrum are right.
+/// Runs Lanczos without reorthogonalisation. This can duplicate eigenvalues but does not affect the extreme ones.
 Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
   const size_t n = steps[0].rows.size();
   Operator matrix{steps, is_symmetric};
@@ -182,7 +181,7 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
   for (const MixingMatrix& step : steps)
     for (const MixingRow& row : step.rows) per_product += (is_symmetric ? 1 : 2) * std::ssize(row.worker);
 
-  // Any start that has a part of every eigenvector will do.
+  // The start vector only needs a component along every eigenvector.
   Vector v(is_symmetric ? n : 2 * n), previous(v.size()), next(v.size());
   Random random(0, 0, 0, Purpose::probe);
   for (double& entry : v) entry = random.uniform();
@@ -193,8 +192,8 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
   Tridiagonal t;
   Spectrum found{is_symmetric, kNan, kNan};
   double beta = 0;
-  const int64_t most = kMostMultiplications / per_product;
-  for (int64_t products = 1, next_look = 8; products <= most; ++products) {
+  const int64_t most = kMaxMultiplications / per_product;
+  for (int64_t products = 1, next_check = 8; products <= most; ++products) {
     matrix.apply(v, next);
     const double alpha = dot(next, v);
     for (size_t i = 0; i < v.size(); ++i) next[i] -= alpha * v[i] + beta * previous[i];
@@ -203,9 +202,9 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
     beta = std::sqrt(dot(next, next));
     found.multiplications += per_product;
 
-    const bool is_exhausted = beta < 1e-14;  // T has all eigenvalues that there are
-    if (is_exhausted || products == next_look || products == most) {
-      next_look += next_look / 4;
+    const bool is_exhausted = beta < 1e-14;  // the Krylov space is complete
+    if (is_exhausted || products == next_check || products == most) {
+      next_check += next_check / 4;
       const auto resolved = [&](size_t rank) {
         const double value = eigenvalue(t, rank);
         found.residual = distance_to_spectrum(t, beta, value);

@@ -21,28 +21,26 @@ struct Family {
 
 // To add a topology: a function in families.h and a line here.
 const Family kFamilies[] = {
-    {"ring", "", "each worker with the next and the previous", 1, [](int n, const std::string&) { return Graphs{ring(n)}; }},
-    {"chain", "", "a ring cut open: the tree of the largest diameter", 1, [](int n, const std::string&) { return Graphs{chain(n)}; }},
-    {"star", "", "worker 0 with all others", 1, [](int n, const std::string&) { return Graphs{star(n)}; }},
-    {"complete", "", "everyone with everyone", 1, [](int n, const std::string&) { return Graphs{complete(n)}; }},
-    {"binary_tree", "", "worker 0 above worker 1, below it each worker w has the children 2w and 2w+1", 1,
-     [](int n, const std::string&) { return Graphs{binary_tree(n, false)}; }},
-    {"double_binary_trees", "", "the binary tree for even and its mirror image for odd coordinates", 2,
+    {"ring", "", "Each worker is linked to the next and the previous", 1, [](int n, const std::string&) { return Graphs{ring(n)}; }},
+    {"chain", "", "A path: the tree with the largest diameter", 1, [](int n, const std::string&) { return Graphs{chain(n)}; }},
+    {"star", "", "Worker 0 is linked to all others", 1, [](int n, const std::string&) { return Graphs{star(n)}; }},
+    {"complete", "", "All pairs of workers are linked", 1, [](int n, const std::string&) { return Graphs{complete(n)}; }},
+    {"binary_tree", "", "Worker w > 0 has the parent w / 2", 1, [](int n, const std::string&) { return Graphs{binary_tree(n, false)}; }},
+    {"double_binary_trees", "", "Mirrored binary trees for even and odd coordinates", 2,
      [](int n, const std::string&) { return Graphs{binary_tree(n, false), binary_tree(n, true)}; }},
-    {"torus", "", "a grid wrapped round, as near to a square as the number of workers allows, sides of at least 3", 1,
-     [](int n, const std::string&) { return Graphs{torus(n)}; }},
-    {"exponential", "", "directed: each worker sends 1, 2, 4, ... workers ahead", 1,
+    {"torus", "", "A periodic grid, as square as possible, sides >= 3", 1, [](int n, const std::string&) { return Graphs{torus(n)}; }},
+    {"exponential", "", "Directed: worker i sends to i + 1, i + 2, i + 4, ...", 1,
      [](int n, const std::string&) { return Graphs{exponential(n)}; }},
-    {"exponential_one_peer", "", "directed: one of the exponential graph's hops a step, in turn", 1,
+    {"exponential_one_peer", "", "Directed: one hop of the exponential graph per step", 1,
      [](int n, const std::string&) {
        const auto phases = exponential_one_peer(n);
        return Graphs(phases.begin(), phases.end());
      }},
-    {"social_network", "", "the 32-node Davis southern women network: 18 women, 14 events", 1,
+    {"social_network", "", "Davis southern women network: 18 women, 14 events", 1,
      [](int n, const std::string&) { return Graphs{social_network(n)}; }},
-    {"social_network_tree", "[:ROOT]", "a spanning tree of the social network: shortest paths from ROOT (default 0)", 1,
+    {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
      [](int n, const std::string& root) { return Graphs{social_network_tree(n, root)}; }},
-    {"file", ":PATH", "an edge list, 'i j' or 'i,j' a line, undirected unless its first line says 'directed'", 1,
+    {"file", ":PATH", "Edge list: 'i j' per line, may begin with 'directed'", 1,
      [](int n, const std::string& path) { return Graphs{read_edge_list(path, n)}; }},
 };
 
@@ -55,7 +53,7 @@ const Family& find_family(const std::string& name) {
   fail_unknown("topology", name, known);
 }
 
-/// With all its edges.
+/// Expands a graph into its edge list.
 Graph listed(const Graph& graph) { return graph; }
 Graph listed(const Circulant& graph) {
   constexpr int64_t kMost = 1 << 24;  // 0.3 GB with both adjacency lists

@@ -1,4 +1,4 @@
-// What the tests of this folder share.
+// Helpers for the tests of this folder.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -13,20 +13,20 @@
 
 namespace skewbench::topology {
 
-/// The sentence of the Error that `action` throws; empty, and a failure, if it throws none.
-inline std::string sentence_of(const std::function<void()>& action) {
+/// Returns the message of the Error that `action` throws. Fails the test if it does not throw.
+inline std::string error_of(const std::function<void()>& action) {
   try {
     action();
   } catch (const Error& error) {
     return error.what();
   }
-  ADD_FAILURE() << "nothing was refused";
+  ADD_FAILURE() << "no Error was thrown";
   return "";
 }
 
-#define EXPECT_REFUSED(action, part)                                                       \
+#define EXPECT_REJECTED(action, part)                                                      \
   do {                                                                                     \
-    const std::string sentence = sentence_of([&] { action; });                             \
+    const std::string sentence = error_of([&] { action; });                                \
     EXPECT_NE(sentence.find(part), std::string::npos) << sentence << "\nlacks " << (part); \
   } while (0)
 

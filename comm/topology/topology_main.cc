@@ -1,5 +1,5 @@
-// Prints what a topology is like: `topology NAME WORKERS [--weights RULE] [--edges]`, `topology --list`; and what all of them would cost on
-// machines that are not there: `topology --compare --workers 1000000 --latency 25us --bandwidth 10GB/s --model 40MB`.
+// Describes a topology: `topology NAME WORKERS [--weights RULE] [--edges]`, `topology --list`. Also predicts the cost of all topologies:
+// `topology --compare --workers 1000000 --latency 25us --bandwidth 10GB/s --model 40MB`.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
@@ -17,8 +17,7 @@ namespace {
 using namespace skewbench;
 using namespace skewbench::topology;
 
-/// Four significant digits, as gaps of large graphs are small; rounding noise is shown as the 0 that it stands for, and "?" is
-/// what the bounded work did not resolve.
+/// Formats four significant digits, because large graphs have small gaps. Prints rounding noise as 0 and unresolved values as "?".
 std::string number(double value) { return std::isnan(value) ? "?" : fmt::format("{:.4g}", std::fabs(value) < 1e-12 ? 0.0 : value); }
 
 void print_graph(const Topology& topology, int phase, int lane) {
@@ -43,7 +42,7 @@ void print_graph(const Topology& topology, int phase, int lane) {
 void print_topology(const Topology& topology, const std::string& weights) {
   fmt::print("# {}: {}\n", topology.name, topology.sentence);
   fmt::print("# workers {}, lanes {}, period {}\n", topology.workers, topology.lanes, topology.period);
-  fmt::print("# {} weights; where they are not symmetric lambda_2 is the second singular value\n", weights);
+  fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n", weights);
   fmt::print("# phase  lane    edges           degree:min max  diameter        gap  lambda_2  lambda_min\n");
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) print_graph(topology, phase, lane);
@@ -51,7 +50,7 @@ void print_topology(const Topology& topology, const std::string& weights) {
   if (topology.period > 1 && !topology.weights.empty()) fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
 }
 
-/// In the format of edge-list files.
+/// Prints the edges in the format of edge-list files.
 void print_edges(const Graph& graph, int phase, int lane) {
   const bool is_symmetric = graph.is_symmetric();
   fmt::print("# edges of phase {}, lane {}\n{}", phase, lane, is_symmetric ? "" : "directed\n");
@@ -74,21 +73,21 @@ int main(int argc, char** argv) {
   CLI::App app("Prints edges, degrees, diameter, spectral gap and period of a topology.");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   std::string name;
-  Wishes wishes;
+  PlanOptions options;
   bool with_edges = false, with_list = false, with_all = false;
-  const auto* name_option = app.add_option("name", name, "a topology, as --list shows them");
-  const auto* workers_option = app.add_option("workers,--workers", wishes.workers, "how many workers");
-  app.add_option("--weights", wishes.weights, "the rule of the mixing weights, as --list shows them");
-  app.add_flag("--edges", with_edges, "print the edges instead; a static topology can be read back as file:PATH");
-  app.add_flag("--list", with_list, "print all topologies and rules of weights, and stop");
-  app.add_flag("--compare", with_all, "print what a step's exchange and consensus would take with each topology, and stop");
-  app.add_option("--latency", wishes.latency, "of a message, as in 25us");
-  app.add_option("--bandwidth", wishes.bandwidth, "of a link, as in 10GB/s");
-  app.add_option("--model", wishes.model, "what each worker has to exchange, as in 40MB");
+  const auto* name_option = app.add_option("name", name, "Topology; see --list");
+  const auto* workers_option = app.add_option("workers,--workers", options.workers, "Number of workers");
+  app.add_option("--weights", options.weights, "Rule for the mixing weights; see --list");
+  app.add_flag("--edges", with_edges, "Print the edges in the format of file:PATH");
+  app.add_flag("--list", with_list, "List all topologies and mixing weights");
+  app.add_flag("--compare", with_all, "Predict exchange and consensus time per topology");
+  app.add_option("--latency", options.latency, "Message latency, such as 25us");
+  app.add_option("--bandwidth", options.bandwidth, "Link bandwidth, such as 10GB/s");
+  app.add_option("--model", options.model, "Model size, such as 40MB");
   app.add_option(
-      "--from", wishes.from,
-      "a result of comm_bench (FILE.h5), whose latency and bandwidth are taken; without --workers its times stand beside predictions");
-  app.add_option("--accuracy", wishes.accuracy, "to which part of the first distance from the mean gossip has to come [0.01]");
+      "--from", options.from,
+      "Take latency and bandwidth from a comm_bench\nresult (FILE.h5). Without --workers, compare\nits times with the predictions");
+  app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
   for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy"}) app.get_option(option)->needs("--compare");
   CLI11_PARSE(app, argc, argv);
   try {
@@ -98,12 +97,12 @@ int main(int argc, char** argv) {
       return 0;
     }
     if (with_all) {
-      if (!wishes.from.empty() && wishes.workers == 0) print_measured(wishes.from);
-      else print_plans(name, wishes);
+      if (!options.from.empty() && options.workers == 0) print_measured(options.from);
+      else print_plans(name, options);
       return 0;
     }
     REQUIRE(*name_option && *workers_option, "give a topology and a number of workers, or --list");
-    run(name, wishes.workers, wishes.weights, with_edges);
+    run(name, options.workers, options.weights, with_edges);
     return 0;
   } catch (const Error& error) {
     fmt::print(stderr, "topology: {}\n", error.what());

@@ -14,7 +14,7 @@
 namespace skewbench::topology {
 namespace {
 
-/// Distances by Floyd and Warshall; `workers` stands for "cannot be reached".
+/// Floyd-Warshall distances. The value `workers` means unreachable.
 std::vector<std::vector<int>> distances(const Graph& graph) {
   const int n = graph.workers();
   std::vector<std::vector<int>> hops(n, std::vector<int>(n, n));
@@ -47,7 +47,7 @@ TEST(Graph, HandMade) {
 
 TEST(Graph, SymmetryNeedsEveryReverse) {
   EXPECT_TRUE(Graph(3, {{0, 1}, {1, 0}}).is_symmetric());
-  EXPECT_FALSE(Graph(3, {{0, 1}, {1, 2}, {2, 0}}).is_symmetric());  // as many senders as receivers, not the same
+  EXPECT_FALSE(Graph(3, {{0, 1}, {1, 2}, {2, 0}}).is_symmetric());  // equal degrees, different neighbours
 }
 
 TEST(Graph, ReachableInOneDirectionIsNotConnected) {
@@ -64,12 +64,12 @@ TEST(Graph, TreesHaveNoCycleAndNoSecondPart) {
   EXPECT_FALSE(Graph(3, {{0, 1}, {1, 2}, {2, 0}, {0, 2}}).is_tree());                  // four edges, not symmetric
 }
 
-TEST(Graph, RefusesWhatIsNoGraph) {
-  EXPECT_REFUSED(Graph(0, {}), "at least one worker, not 0");
-  EXPECT_REFUSED(Graph(3, {{0, 3}}), "edge 0 -> 3 leaves the workers 0..2");
-  EXPECT_REFUSED(Graph(3, {{-1, 2}}), "edge -1 -> 2");
-  EXPECT_REFUSED(Graph(3, {{1, 1}}), "edge 1 -> 1 is a self loop");
-  EXPECT_REFUSED(Graph(3, {{1, 0}, {0, 1}, {1, 0}}), "edge 1 -> 0 appears twice");
+TEST(Graph, RejectsInvalidEdges) {
+  EXPECT_REJECTED(Graph(0, {}), "at least one worker, not 0");
+  EXPECT_REJECTED(Graph(3, {{0, 3}}), "edge 0 -> 3 leaves the workers 0..2");
+  EXPECT_REJECTED(Graph(3, {{-1, 2}}), "edge -1 -> 2");
+  EXPECT_REJECTED(Graph(3, {{1, 1}}), "edge 1 -> 1 is a self loop");
+  EXPECT_REJECTED(Graph(3, {{1, 0}, {0, 1}, {1, 0}}), "edge 1 -> 0 appears twice");
 }
 
 TEST(Graph, DiameterAndConnectionAgreeWithBruteForce) {
@@ -91,7 +91,7 @@ TEST(Graph, DiameterOfManyWorkers) {
   EXPECT_EQ(graph_of("ring", 65536).diameter(), 32768);
   EXPECT_EQ(graph_of("chain", 65536).diameter(), 65535);
   EXPECT_EQ(graph_of("torus", 65536).diameter(), 256);
-  std::vector<Edge> lollipop = graph_of("ring", 65535).edges();  // neither a tree nor the same from everywhere
+  std::vector<Edge> lollipop = graph_of("ring", 65535).edges();  // neither a tree nor circulant
   lollipop.insert(lollipop.end(), {{0, 65535}, {65535, 0}});
   EXPECT_EQ(Graph(65536, lollipop).diameter(), std::nullopt);
 }
@@ -181,13 +181,13 @@ TEST(Topology, TorusIsTheNearestToASquare) {
   }
 }
 
-TEST(Topology, TorusRefusesOtherSizes) {
-  EXPECT_REFUSED(make_topology("torus", 5), "a torus of 5 workers does not exist");
-  EXPECT_REFUSED(make_topology("torus", 5), "near it are 9");
-  EXPECT_REFUSED(make_topology("torus", 10), "near it are 9 and 12");
+TEST(Topology, TorusRejectsOtherSizes) {
+  EXPECT_REJECTED(make_topology("torus", 5), "a torus of 5 workers does not exist");
+  EXPECT_REJECTED(make_topology("torus", 5), "nearest sizes: 9");
+  EXPECT_REJECTED(make_topology("torus", 10), "nearest sizes: 9 and 12");
   for (int n = 1; n <= 40; ++n) {
     if (std::ranges::count(names_for(n), "torus") == 0) {
-      EXPECT_REFUSED(make_topology("torus", n), "does not exist");
+      EXPECT_REJECTED(make_topology("torus", n), "does not exist");
     }
   }
 }
@@ -221,7 +221,7 @@ TEST(Topology, SocialNetworkAsPublished) {
   const std::vector<size_t> degrees = {8, 7, 8, 7, 4, 4, 4, 3, 4, 4, 4, 6, 7, 8, 5, 2, 2, 2, 3, 3, 6, 4, 8, 8, 10, 14, 12, 5, 4, 6, 3, 3};
   for (int i = 0; i < 32; ++i) EXPECT_EQ(graph.out(i).size(), degrees[i]) << i;
   for (const auto [from, to] : graph.edges()) EXPECT_NE(from < 18, to < 18);
-  EXPECT_REFUSED(make_topology("social_network", 16), "the social network has 32 workers, not 16");
+  EXPECT_REJECTED(make_topology("social_network", 16), "the social network has 32 workers, not 16");
 }
 
 /// The lexicographically first of all shortest paths, by enumeration.
@@ -256,20 +256,20 @@ TEST(Topology, SocialNetworkTreesFollowTheFirstShortestPaths) {
   EXPECT_EQ(graph_of("social_network_tree", 32).edges(), graph_of("social_network_tree:0", 32).edges());
 }
 
-TEST(Topology, RefusesBadNames) {
-  EXPECT_REFUSED(make_topology("rnig", 4), "unknown topology 'rnig'; did you mean 'ring'?");
-  EXPECT_REFUSED(make_topology("", 4), "unknown topology ''");
-  EXPECT_REFUSED(make_topology("ring", 0), "1 to 65536 workers, not 0");
-  EXPECT_REFUSED(make_topology("ring", -3), "not -3");
-  EXPECT_REFUSED(make_topology("ring", 65537), "not 65537");
-  EXPECT_REFUSED(make_topology("complete", 65536), "4294901760 edges, more than 16777216");
-  EXPECT_REFUSED(make_topology("ring:3", 4), "'ring' takes no argument, as in 'ring:3'");
-  EXPECT_REFUSED(make_topology("file", 4), "'file' needs an argument: file:PATH");
-  EXPECT_REFUSED(make_topology("file:", 4), "'file:' ends in a colon without an argument");
-  EXPECT_REFUSED(make_topology("social_network_tree:", 32), "ends in a colon");
-  EXPECT_REFUSED(make_topology("social_network_tree:x", 32), "must be an integer, not 'x'");
-  EXPECT_REFUSED(make_topology("social_network_tree:32", 32), "must be in 0..31, not 32");
-  EXPECT_REFUSED(make_topology("social_network_tree:-1", 32), "must be in 0..31, not -1");
+TEST(Topology, RejectsBadNames) {
+  EXPECT_REJECTED(make_topology("rnig", 4), "unknown topology 'rnig'; did you mean 'ring'?");
+  EXPECT_REJECTED(make_topology("", 4), "unknown topology ''");
+  EXPECT_REJECTED(make_topology("ring", 0), "1 to 65536 workers, not 0");
+  EXPECT_REJECTED(make_topology("ring", -3), "not -3");
+  EXPECT_REJECTED(make_topology("ring", 65537), "not 65537");
+  EXPECT_REJECTED(make_topology("complete", 65536), "4294901760 edges, more than 16777216");
+  EXPECT_REJECTED(make_topology("ring:3", 4), "'ring' takes no argument, as in 'ring:3'");
+  EXPECT_REJECTED(make_topology("file", 4), "'file' needs an argument: file:PATH");
+  EXPECT_REJECTED(make_topology("file:", 4), "'file:' ends in a colon without an argument");
+  EXPECT_REJECTED(make_topology("social_network_tree:", 32), "ends in a colon");
+  EXPECT_REJECTED(make_topology("social_network_tree:x", 32), "must be an integer, not 'x'");
+  EXPECT_REJECTED(make_topology("social_network_tree:32", 32), "must be in 0..31, not 32");
+  EXPECT_REJECTED(make_topology("social_network_tree:-1", 32), "must be in 0..31, not -1");
 }
 
 class EdgeListFile : public ::testing::Test {
@@ -312,36 +312,36 @@ TEST_F(EdgeListFile, FilesOfOtherPrograms) {
   const std::u16string wide = u"\uFEFF0 1\r\n1 2\r\n";
   const std::string utf16(reinterpret_cast<const char*>(wide.data()), 2 * wide.size());
   EXPECT_EQ(read(utf16, 3).edges(), chain);
-  EXPECT_REFUSED(read(utf16.substr(2), 3), "contains zero bytes");
-  EXPECT_REFUSED(read(utf16 + "x", 3), "as UTF-16");
-  EXPECT_REFUSED(read("0 1\r\n1\u00A02\r\n", 3), "line 2: expected two worker ids, not '1\\xC2\\xA02'");
-  EXPECT_REFUSED(read("0 1 {'weight': 2}\n", 2), "edge attributes are not supported");
+  EXPECT_REJECTED(read(utf16.substr(2), 3), "contains zero bytes");
+  EXPECT_REJECTED(read(utf16 + "x", 3), "as UTF-16");
+  EXPECT_REJECTED(read("0 1\r\n1\u00A02\r\n", 3), "line 2: expected two worker ids, not '1\\xC2\\xA02'");
+  EXPECT_REJECTED(read("0 1 {'weight': 2}\n", 2), "edge attributes are not supported");
 }
 
 TEST_F(EdgeListFile, BadLinesAreNamed) {
   const std::vector<std::string> no_pairs = {"0",    "0 1 2", "0 x",           "x 0",        "0;1", "0,,1", "0 1,", "0.5 1",
                                              "01-2", "0-1",   "99999999999 0", "undirected", "i,j", "1,",   "1 ,",  ","};
   for (const std::string& line : no_pairs) {
-    EXPECT_REFUSED(read("0 1\n\n" + line + "\n", 2), "line 3: expected two worker ids, not '" + line + "'");
+    EXPECT_REJECTED(read("0 1\n\n" + line + "\n", 2), "line 3: expected two worker ids, not '" + line + "'");
   }
-  EXPECT_REFUSED(read("0 1\ndirected\n", 2), "line 2: expected two worker ids, not 'directed'");
-  EXPECT_REFUSED(read("0 1\n1 2\n", 2), "line 2: worker 2 is not in 0..1");
-  EXPECT_REFUSED(read("-1 1\n", 2), "line 1: worker -1 is not in 0..1");
-  EXPECT_REFUSED(read("# x\n1 1\n", 2), "line 2: worker 1 cannot be its own neighbour");
-  EXPECT_REFUSED(read("0 1\n1 0\n", 2), "line 2: '1 0' stands already in line 1");
-  EXPECT_REFUSED(read("directed\n0 1\n1 0\n0 1\n", 2), "line 4: '0 1' stands already in line 2");
+  EXPECT_REJECTED(read("0 1\ndirected\n", 2), "line 2: expected two worker ids, not 'directed'");
+  EXPECT_REJECTED(read("0 1\n1 2\n", 2), "line 2: worker 2 is not in 0..1");
+  EXPECT_REJECTED(read("-1 1\n", 2), "line 1: worker -1 is not in 0..1");
+  EXPECT_REJECTED(read("# x\n1 1\n", 2), "line 2: worker 1 cannot be its own neighbour");
+  EXPECT_REJECTED(read("0 1\n1 0\n", 2), "line 2: '1 0' duplicates line 1");
+  EXPECT_REJECTED(read("directed\n0 1\n1 0\n0 1\n", 2), "line 4: '0 1' duplicates line 2");
 }
 
 TEST_F(EdgeListFile, AllWorkersMustBeConnected) {
-  EXPECT_REFUSED(read("0 1\n", 3), "does not connect all of 3 workers (the highest id in it is 1)");
-  EXPECT_REFUSED(read("directed\n0 1\n1 2\n", 3), "does not connect all of 3 workers");
-  EXPECT_REFUSED(read("", 2), "does not connect all of 2 workers");
+  EXPECT_REJECTED(read("0 1\n", 3), "does not connect all of 3 workers (the highest id in it is 1)");
+  EXPECT_REJECTED(read("directed\n0 1\n1 2\n", 3), "does not connect all of 3 workers");
+  EXPECT_REJECTED(read("", 2), "does not connect all of 2 workers");
   EXPECT_TRUE(read("", 1).edges().empty());
 }
 
 TEST_F(EdgeListFile, MissingAndUnreadable) {
-  EXPECT_REFUSED(make_topology("file:" + path_, 3), "cannot open the edge list '" + path_ + "': No such file");
-  EXPECT_REFUSED(make_topology("file:" + ::testing::TempDir(), 3), "cannot read the edge list");
+  EXPECT_REJECTED(make_topology("file:" + path_, 3), "cannot open the edge list '" + path_ + "': No such file");
+  EXPECT_REJECTED(make_topology("file:" + ::testing::TempDir(), 3), "cannot read the edge list");
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-"""comm_bench's command line: rows that run again by their names, files beside them, and what a user can get wrong."""
+"""Tests comm_bench's command line: rerunning rows by name, result files and error messages."""
 
 import csv
 import json
@@ -23,7 +23,7 @@ class BenchCommTest(unittest.TestCase):
         self.folder = Path(folder.name)
 
     def run_on(self, ranks, *options, before=""):
-        """Exit codes of all ranks, output, errors. `before`: shell commands of each rank."""
+        """Returns the exit codes of all ranks, stdout and stderr. Each rank first runs the shell commands in `before`."""
         codes = self.folder / "codes"
         codes.unlink(missing_ok=True)
         script = f"{before}\n{shlex.join([str(PROGRAM), *options])}; echo $? >>{shlex.quote(str(codes))}"
@@ -32,7 +32,7 @@ class BenchCommTest(unittest.TestCase):
                               timeout=60)
         return [int(code) for code in codes.read_text().split()], done.stdout, done.stderr
 
-    def refused(self, sentence, *options, **keywords):
+    def rejected(self, sentence, *options, **keywords):
         codes, output, errors = self.run_on(2, *options, **keywords)
         with self.subTest(options=options):
             self.assertEqual(len(codes), 2)
@@ -68,25 +68,27 @@ class BenchCommTest(unittest.TestCase):
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
 
     def test_known_limits_are_skipped(self):
-        for way, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"), ("auto", "100TB", "memory")):
-            codes, output, errors = self.run_on(2, "--workers", "2", "--ways", way, "--sizes", size)
+        for transport, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"), ("auto", "100TB", "memory")):
+            codes, output, errors = self.run_on(2, "--workers", "2", "--ways", transport, "--sizes", size)
             self.assertEqual(codes, [0, 0], output + errors)
+            self.assertEqual(errors.count("--ways is now called --transports"), 1)
             self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
 
-    def test_refusals(self):
+    def test_invalid_options(self):
         edges = self.folder / "edges.txt"
         edges.write_text("0 1\n2 3\n")
-        self.refused("does not connect all of 4 workers", "--topologies", f"file:{edges}", "--workers", "4")
-        self.refused("needs a tree", "--operations", "relay_sum")
-        self.refused("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
-        self.refused("cannot have 6B", "--sizes", "6B")
-        self.refused("way", "--ways", "nccl")
-        self.refused("device", "--memory", "device")
-        self.refused("3 ranks are asked for, and 2 were started", "--ranks", "3")
-        self.refused("a rank hosts at least one worker", "--workers", "1")
-        self.refused("did you mean 'gossip'", "--operations", "gosip")
-        self.refused("is written TOPOLOGY/nWORKERS", "--case", "ring")
+        self.rejected("does not connect all of 4 workers", "--topologies", f"file:{edges}", "--workers", "4")
+        self.rejected("needs a tree", "--operations", "relay_sum")
+        self.rejected("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
+        self.rejected("multiple of 4 B, not 6B", "--sizes", "6B")
+        self.rejected("transport nccl needs vectors on a CUDA device", "--transports", "nccl")
+        self.rejected("neighbours was removed: use mpi", "--transports", "neighbours")
+        self.rejected("device", "--memory", "device")
+        self.rejected("needs 3 ranks, but 2 were started", "--ranks", "3")
+        self.rejected("a rank hosts at least one worker", "--workers", "1")
+        self.rejected("did you mean 'gossip'", "--operations", "gosip")
+        self.rejected("is written TOPOLOGY/nWORKERS", "--case", "ring")
 
     def test_edge_lists_that_differ_are_found_before_the_first_exchange(self):
         by_rank = 'rank=${OMPI_COMM_WORLD_RANK:-$PMI_RANK}; mkdir -p $rank; cd $rank; printf "0 1\\n1 2\\n%s 3\\n" $rank >edges.txt'
-        self.refused("the ranks see different edges", "--topologies", "file:edges.txt", "--workers", "4", before=by_rank)
+        self.rejected("the ranks see different edges", "--topologies", "file:edges.txt", "--workers", "4", before=by_rank)

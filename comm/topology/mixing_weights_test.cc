@@ -71,31 +71,31 @@ TEST(Mixing, RulesByHand) {
   EXPECT_EQ(make_topology("complete", 50, "max_degree").mixing(0).rows[0].weight[0], 0);  // 49 times 1/49 is not 1
 }
 
-TEST(Mixing, RefusesWhatIsNoRule) {
-  EXPECT_REFUSED(make_topology("ring", 4, "metropols"), "unknown mixing weights 'metropols'; did you mean 'metropolis'?");
-  EXPECT_REFUSED(make_topology("ring", 4, "lazy:2"), "'lazy:2' are written lazy");
-  EXPECT_REFUSED(make_topology("ring", 4, "edge"), "'edge' are written edge:W");
-  EXPECT_REFUSED(make_topology("ring", 4, "edge:0"), "positive, not 0");
-  EXPECT_REFUSED(make_topology("ring", 4, "edge:x"), "weight of an edge");
-  EXPECT_REFUSED(make_topology("star", 5, "edge:0.3"), "worker 0 would keep -0.2 of its own vector: it has 4 neighbours, so at most 0.25");
+TEST(Mixing, RejectsInvalidRules) {
+  EXPECT_REJECTED(make_topology("ring", 4, "metropols"), "unknown mixing weights 'metropols'; did you mean 'metropolis'?");
+  EXPECT_REJECTED(make_topology("ring", 4, "lazy:2"), "'lazy:2' are written lazy");
+  EXPECT_REJECTED(make_topology("ring", 4, "edge"), "'edge' are written edge:W");
+  EXPECT_REJECTED(make_topology("ring", 4, "edge:0"), "positive, not 0");
+  EXPECT_REJECTED(make_topology("ring", 4, "edge:x"), "weight of an edge");
+  EXPECT_REJECTED(make_topology("star", 5, "edge:0.3"), "worker 0 would keep -0.2 of its own vector: it has 4 neighbours, so at most 0.25");
 }
 
-TEST(Mixing, RefusesDirectedGraphsOfUnequalDegree) {
+TEST(Mixing, RejectsDirectedGraphsOfUnequalDegree) {
   const Graph unbalanced(3, {{0, 1}, {1, 2}, {2, 0}, {0, 2}});
-  EXPECT_REFUSED(mixing_matrix(unbalanced), "worker 0 has 1 senders and 2 receivers");
+  EXPECT_REJECTED(mixing_matrix(unbalanced), "worker 0 has 1 senders and 2 receivers");
   const Graph balanced(4, {{0, 1}, {1, 2}, {2, 0}, {0, 3}, {3, 0}});
-  EXPECT_REFUSED(mixing_matrix(balanced), "worker 1 has 1 senders and 1 receivers");
+  EXPECT_REJECTED(mixing_matrix(balanced), "worker 1 has 1 senders and 1 receivers");
 
-  // Push-sum runs on it, so the topology is there; only who asks for its weights is refused.
+  // The topology is valid because push-sum can use it. Only a request for its weights throws.
   const std::string path = ::testing::TempDir() + "mixing_test_unbalanced.txt";
   std::ofstream(path) << "directed\n0 1\n1 2\n2 0\n0 2\n";
   const Topology topology = make_topology("file:" + path, 3);
   EXPECT_TRUE(topology.weights.empty());
-  EXPECT_REFUSED(topology.mixing(0), "worker 0 has 1 senders and 2 receivers");
-  EXPECT_REFUSED(spectrum(topology), "worker 0 has 1 senders and 2 receivers");
+  EXPECT_REJECTED(topology.mixing(0), "worker 0 has 1 senders and 2 receivers");
+  EXPECT_REJECTED(spectrum(topology), "worker 0 has 1 senders and 2 receivers");
 }
 
-/// The same topology with its workers renamed at random, so that no closed form is seen.
+/// Relabels the workers at random, so that no closed form applies.
 Topology renamed(Topology topology) {
   const auto names = permutation(topology.workers, Random(1, 0, 0, Purpose::probe));
   topology.weights.clear();
@@ -114,7 +114,8 @@ TEST(Spectrum, OnePeerAveragesExactlyInOnePeriodOfAPowerOfTwo) {
     EXPECT_NEAR(spectrum(topology).second, 0, 1e-14) << n;
     EXPECT_NEAR(spectrum(renamed(topology)).second, 0, 1e-14) << n;
   }
-  EXPECT_REFUSED(spectrum(std::vector{mixing_matrix(graph_of("ring", 4)), mixing_matrix(graph_of("ring", 5))}), "steps of 4 and 5 workers");
+  EXPECT_REJECTED(spectrum(std::vector{mixing_matrix(graph_of("ring", 4)), mixing_matrix(graph_of("ring", 5))}),
+                  "steps of 4 and 5 workers");
 }
 
 TEST(Spectrum, PublishedGaps) {
@@ -201,8 +202,7 @@ TEST(Spectrum, ClosedFormsAgreeWithTheSparseMethod) {
   }
 }
 
-/// W applied to vectors of mean zero shrinks them by lambda_2 per step in the end: an answer that owes nothing to the
-/// eigenvalue solver.
+/// Repeated mixing shrinks a zero-mean vector by lambda_2 per step. This checks the eigenvalue solver independently.
 TEST(Spectrum, IsTheRateAtWhichDifferencesVanish) {
   for (const std::string name : {"binary_tree", "social_network", "torus", "double_binary_trees"}) {
     const auto w = dense(mixing_matrix(graph_of(name, 32)));
@@ -224,8 +224,8 @@ TEST(Spectrum, IsTheRateAtWhichDifferencesVanish) {
   }
 }
 
-/// Runs start with it: it must not cost what a dense matrix does, 10^12 multiplications here.
-TEST(Spectrum, OfTenThousandWorkersAndMore) {
+/// Every run computes the spectrum at start-up. A dense method would need 10^12 multiplications here.
+TEST(Spectrum, ScalesToLargeGraphs) {
   const double ring = spectrum(mixing_matrix(graph_of("ring", 65536))).gap();
   EXPECT_NEAR(ring, 4.0 / 3 * std::pow(std::sin(kPi / 65536), 2), 1e-6 * ring);
   const Spectrum tree = spectrum(mixing_matrix(graph_of("binary_tree", 10000)));

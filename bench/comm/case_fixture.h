@@ -1,10 +1,9 @@
-// A case as one rank sees it: who is here, the vectors of its workers, and the exchange between them.
+// The set-up of a case on one rank: its workers, their vectors and the exchange.
 //
-// INPUTS. Every vector is a window of one sequence of whole numbers that repeats after 1021 elements, a prime; the worker and the round
-// say where the window begins. So inputs change each round and differ between workers, a message of another round, of another
-// worker or at another place differs in nearly every element, and what averages make of it is known everywhere from one period.
+// Each input vector is a window into one integer sequence with the prime period 1021. The offset depends on the worker and the round. A
+// stale or misplaced message therefore differs in nearly every element, and one period determines the whole expected result.
 //
-// SLOTS. Short rounds are timed many at a time, and the result of each is checked afterwards: each has vectors of its own.
+// Short rounds are timed in batches and verified afterwards. Each round of a batch has its own set of vectors, called a slot.
 #pragma once
 
 #include <string>
@@ -17,16 +16,16 @@
 
 namespace skewbench::bench_comm {
 
-class Workplace {
+class CaseFixture {
  public:
-  /// Collective over the case's ranks; vectors lie in `memory`.
-  Workplace(const Case& given, const exchange::Communicator& communicator, Memory memory);
+  /// Collective over the case's ranks. Allocates the vectors in `memory`.
+  CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory);
 
-  const Case what;
+  const Case config;
   const topology::Topology topology;
   const exchange::Placement placement;
   exchange::Meter meter;
-  const std::unique_ptr<Arena> arena;  ///< where ranks of a host read each other's vectors; null where they do not
+  const std::unique_ptr<Arena> arena;  ///< null unless the ranks share memory
   StateTable state;
   exchange::Exchange exchange;
   const int slots;
@@ -39,18 +38,18 @@ class Workplace {
   const float* input(int worker, int64_t round) const { return sequence_.data() + (worker + 509 * round) % kPeriod; }
   /// The first `length` elements of all workers' inputs.
   std::vector<std::vector<float>> inputs(int64_t round, int64_t length) const;
-  /// Of what the inputs repeat after, in each lane; the whole vector if it is shorter.
+  /// The period of the inputs over all lanes, at most the vector's length.
   int64_t period() const { return std::min<int64_t>(count, kPeriod * topology.lanes); }
 
-  /// What no round that reads and writes every vector can be quicker than: sources to results, in the same memory, for all slots.
+  /// Copies sources to results in all slots. No round that reads and writes every vector can be faster.
   void copy_all() { memory().copy(results_.data(), sources_.data(), 4 * sources_.size()); }
-  /// The C library's copy reads what it overwrites, unless the caches are small; a sum of one vector does not.
+  /// Copies with a one-input mix. Unlike memcpy, this avoids reading the destination even where caches are large.
   void copy_all_past_caches() {
     const mix::Input<float> input{sources_.data(), 1, 1};
     mix::mix<float>(memory(), {&input, 1}, sources_.size(), results_.data(), 1);
   }
 
-  /// Empty, or how `got`, `count` elements in memory(), differs from `want`, which repeats after `period` elements.
+  /// Compares `count` elements of `got`, in memory(), with the periodic `want`. Describes the first difference, if there is one.
   std::string compare(const float* got, const float* want, int64_t period) const;
 
  private:

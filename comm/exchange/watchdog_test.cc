@@ -1,5 +1,5 @@
-// What a rank that waits or is told to end says, and how it ends: each in a process of its own, which is one rank.
-#include "comm/exchange/patience.h"
+// Tests the reports and exit codes of a rank that hangs or receives SIGTERM. Each test runs in a child process.
+#include "comm/exchange/watchdog.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -17,54 +17,54 @@
 namespace skewbench::exchange {
 namespace {
 
-constexpr int kTold = 128 + SIGTERM;
+constexpr int kSigtermExitCode = 128 + SIGTERM;
 
-/// Until the watch ends the process.
+/// Spins until the watchdog ends the process.
 [[noreturn]] void compute() {
   for (std::atomic<int> i = 0;; ++i) {
   }
 }
 
-[[noreturn]] void wait_for(const std::vector<Missing>& missing) {
+[[noreturn]] void wait_for(const std::vector<PendingMessage>& missing) {
   wait_until([] { return false; }, [&] { return missing; });
   std::abort();
 }
 
-/// In the child of a death test.
+/// A simulated rank in the child of a death test.
 struct Rank {
   explicit Rank(double patience) : watch(patience) {
     watch.rank = 1;
     activity.step = 412;
   }
-  Watch watch;
+  Watchdog watch;
 };
 
-TEST(Patience, EndsWithTheMissingEdge) {
+TEST(Watchdog, TimeoutReportsThePendingEdge) {
   const auto hang = [] {
     Rank rank(0.2);
     wait_for({{3, 4, 1048576}});
   };
-  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTooLong),
-              "patience_test: rank 1, step 412: worker 4 waits for worker 3 \\(edge 3 -> 4, 1048576 bytes missing\\), for 0.* s: its "
-              "patience is over\n$");
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode),
+              "watchdog_test: rank 1, step 412: worker 4 waits for worker 3 \\(edge 3 -> 4, 1048576 bytes missing\\), for 0.* s: "
+              "timed out\n$");
 }
 
-TEST(Patience, EndsInACallOfMpiToo) {
+TEST(Watchdog, TimesOutInAnMpiCall) {
   const auto hang = [] {
     Rank rank(0.2);
     const InMpi call("MPI_Barrier(everybody)");
     compute();
   };
-  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTooLong), "rank 1, step 412: waits in MPI_Barrier, for 0.* s: its patience is over");
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode), "rank 1, step 412: waits in MPI_Barrier, for 0.* s: its patience is over");
 }
 
-TEST(Patience, StartsAnewWithEveryByteAndNeverEndsAComputation) {
+TEST(Watchdog, ProgressAndComputationPreventATimeout) {
   const auto crawl = [] {
     Rank rank(0.4);
     const auto start = std::chrono::steady_clock::now();
     const auto is_over = [&] { return std::chrono::steady_clock::now() - start > std::chrono::seconds(1); };
     int64_t bytes = 1'000'000;
-    wait_until(is_over, [&] { return std::vector<Missing>{{3, 4, --bytes}}; });
+    wait_until(is_over, [&] { return std::vector<PendingMessage>{{3, 4, --bytes}}; });
     const auto later = std::chrono::steady_clock::now() + std::chrono::milliseconds(700);
     while (std::chrono::steady_clock::now() < later) {
     }
@@ -88,52 +88,52 @@ void wait_beside(void (*other)(), double patience, unsigned seconds) {
   _exit(0);
 }
 
-TEST(Patience, LastsWhileAnotherRankComputes) { EXPECT_EXIT(wait_beside(compute, 2, 4), testing::ExitedWithCode(0), ""); }
+TEST(Watchdog, WaitsWhileAnotherRankComputes) { EXPECT_EXIT(wait_beside(compute, 2, 4), testing::ExitedWithCode(0), ""); }
 
-TEST(Patience, EndsWhenTheOtherRankWaitsOrIsBlocked) {
-  EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
+TEST(Watchdog, EndsWhenTheOtherRankWaitsOrIsBlocked) {
+  EXPECT_EXIT(wait_beside([] { wait_for({}); }, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode), "waits in MPI_Barrier");
   const auto spin_on_device = [] {
     const device::HostWait waiting;
     compute();
   };
-  EXPECT_EXIT(wait_beside(spin_on_device, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
-  EXPECT_EXIT(wait_beside([] { pause(); }, 0.2, 60), testing::ExitedWithCode(kTooLong), "waits in MPI_Barrier");
+  EXPECT_EXIT(wait_beside(spin_on_device, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode), "waits in MPI_Barrier");
+  EXPECT_EXIT(wait_beside([] { pause(); }, 0.2, 60), testing::ExitedWithCode(kTimeoutExitCode), "waits in MPI_Barrier");
 }
 
-TEST(Told, ToEndWhileItWaits) {
-  const auto end = [](const std::vector<Missing>& missing) {
+TEST(Sigterm, ReportsPendingMessages) {
+  const auto end = [](const std::vector<PendingMessage>& missing) {
     Rank rank(0);
-    const auto signal_once = [is_sent = false]() mutable {  // inside the wait, or the watch may look before it begins
+    const auto signal_once = [is_sent = false]() mutable {  // signal inside the wait, or the watchdog may sample too early
       if (!is_sent && activity.waits % 2 == 1) is_sent = kill(getpid(), SIGTERM) == 0;
       return false;
     };
     wait_until(signal_once, [&] { return missing; });
   };
-  EXPECT_EXIT(end({{4, 9, 8, /*is_sent=*/true}, {3, 4, 8}, {3, 4, 5}}), testing::ExitedWithCode(kTold),
+  EXPECT_EXIT(end({{4, 9, 8, /*is_sent=*/true}, {3, 4, 8}, {3, 4, 5}}), testing::ExitedWithCode(kSigtermExitCode),
               "412: worker 4 waits for worker 3 \\(edge 3 -> 4, 13 bytes missing\\), "
               "worker 4 waits for worker 9 to take its message \\(edge 4 -> 9, 8 bytes missing\\)\n$");
-  std::vector<Missing> many;
+  std::vector<PendingMessage> many;
   for (int i = 0; i < 12; ++i) many.push_back({i, 20, 1});
-  EXPECT_EXIT(end(many), testing::ExitedWithCode(kTold), "edge 7 -> 20, 1 bytes missing\\) and 4 more edges\n$");
+  EXPECT_EXIT(end(many), testing::ExitedWithCode(kSigtermExitCode), "edge 7 -> 20, 1 bytes missing\\) and 4 more edges\n$");
 }
 
-TEST(Told, ToEndWhileItComputesOrIsInACall) {
+TEST(Sigterm, ReportsComputationOrMpiCall) {
   const auto end = [] {
     Rank rank(0);
     kill(getpid(), SIGTERM);
     compute();
   };
-  EXPECT_EXIT(end(), testing::ExitedWithCode(kTold), "rank 1, step 412: computes, waits for nobody\n$");
+  EXPECT_EXIT(end(), testing::ExitedWithCode(kSigtermExitCode), "rank 1, step 412: computes, waits for nobody\n$");
   const auto end_in_call = [] {
     Rank rank(0);
     const InMpi call("MPI_Allreduce(a, b)");
     kill(getpid(), SIGTERM);
     compute();
   };
-  EXPECT_EXIT(end_in_call(), testing::ExitedWithCode(kTold), "rank 1, step 412: waits in MPI_Allreduce\n$");
+  EXPECT_EXIT(end_in_call(), testing::ExitedWithCode(kSigtermExitCode), "rank 1, step 412: waits in MPI_Allreduce\n$");
 }
 
-TEST(Watch, IsGoneWithItsObject) {
+TEST(Watchdog, DestructorRestoresSigterm) {
   const auto end = [] {
     {
       Rank rank(0.1);

@@ -1,4 +1,4 @@
-#include "bench/comm/workplace.h"
+#include "bench/comm/case_fixture.h"
 
 #include <algorithm>
 #include <cstring>
@@ -8,9 +8,9 @@
 namespace skewbench::bench_comm {
 namespace {
 
-constexpr int64_t kFloatsOfALine = kAlignment / 4;
+constexpr int64_t kFloatsPerCacheLine = kAlignment / 4;
 
-/// So many that a sample of short rounds takes about 0.1 ms, while their vectors stay in a core's cache.
+/// Chooses enough slots that a sample of short rounds takes about 0.1 ms, while the vectors still fit in a core's cache.
 int slots_of(const Case& each) {
   constexpr int64_t kBytes = 1 << 18, kMost = 64;
   return static_cast<int>(std::clamp<int64_t>(kBytes / (each.workers * std::max<int64_t>(each.bytes, kAlignment)), 1, kMost));
@@ -18,28 +18,29 @@ int slots_of(const Case& each) {
 
 }  // namespace
 
-Workplace::Workplace(const Case& given, const exchange::Communicator& communicator, Memory memory)
-    : what(given), topology(given.make_topology()), placement(given.workers, communicator.size(), communicator.rank()),
-      arena(memory.on_device() ? nullptr : exchange::make_arena(communicator, given.way)),
+CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory)
+    : config(given), topology(given.make_topology()), placement(given.workers, communicator.size(), communicator.rank()),
+      arena(memory.on_device() || given.is_baseline() ? nullptr : exchange::make_arena(communicator, given.transport)),
       state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
-      exchange(exchange::make_transport(communicator, state.memory(), given.way), placement, topology, meter, state),
-      slots(slots_of(given)), count(given.count()), stride_(round_up(count, kFloatsOfALine)),
+      exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport), placement, topology,
+               meter, state),
+      slots(slots_of(given)), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_), results_(state.memory(), slots * placement.local() * stride_) {
   for (int64_t k = 0; k < stride_ + kPeriod; ++k) sequence_.push_back(static_cast<float>(k * 389 % kPeriod - kPeriod / 2));
 }
 
-exchange::VectorOf<float> Workplace::vectors_in(Buffer<float>& buffer, int slot) {
+exchange::VectorOf<float> CaseFixture::vectors_in(Buffer<float>& buffer, int slot) {
   float* const first = buffer.data() + (slot * placement.local() - placement.first()) * stride_;
   return [first, stride = stride_](int worker) { return first + worker * stride; };
 }
 
-std::vector<std::vector<float>> Workplace::inputs(int64_t round, int64_t length) const {
+std::vector<std::vector<float>> CaseFixture::inputs(int64_t round, int64_t length) const {
   std::vector<std::vector<float>> all;
-  for (int i = 0; i < what.workers; ++i) all.emplace_back(input(i, round), input(i, round) + length);
+  for (int i = 0; i < config.workers; ++i) all.emplace_back(input(i, round), input(i, round) + length);
   return all;
 }
 
-std::string Workplace::compare(const float* got, const float* want, int64_t period) const {
+std::string CaseFixture::compare(const float* got, const float* want, int64_t period) const {
   std::vector<float> copy;
   if (memory().on_device()) {
     copy.resize(static_cast<std::size_t>(count));

@@ -1,5 +1,5 @@
-// Mixing weights. Every rule is a function of the larger of two workers' degrees, so W is symmetric where the graph is; what a
-// row lacks to 1 the worker keeps of its own vector.
+// Computes the mixing weights W of a topology. Each rule in kRules derives an edge's weight from the larger degree of its two workers, so W
+// is symmetric if the graph is. A worker's self-weight makes its row sum to 1.
 #include <algorithm>
 #include <cmath>
 
@@ -12,18 +12,15 @@ namespace {
 
 struct Rule {
   const char* name;
-  const char* argument;  ///< as in lists
+  const char* argument;  ///< as shown by --list
   const char* sentence;
-  double (*weight)(double degree, double argument);  ///< of an edge, the larger degree of its two workers being at least 1
+  double (*weight)(double degree, double argument);  ///< an edge's weight; `degree` is at least 1
 };
 
 const Rule kRules[] = {
     {"metropolis", "", "1 / (1 + the larger degree of the two workers)", [](double degree, double) { return 1 / (degree + 1); }},
-    {"lazy", "", "(W + I) / 2 of the metropolis weights: no eigenvalue is negative",
-     [](double degree, double) { return 0.5 / (degree + 1); }},
-    {"max_degree", "",
-     "1 / the larger degree: on a ring nothing of the own vector stays, and with an even number of workers their models never agree",
-     [](double degree, double) { return 1 / degree; }},
+    {"lazy", "", "(W + I) / 2 of metropolis: no negative eigenvalues", [](double degree, double) { return 0.5 / (degree + 1); }},
+    {"max_degree", "", "1 / the larger degree; no consensus on an even ring", [](double degree, double) { return 1 / degree; }},
     {"edge", ":W", "W on every edge", [](double, double argument) { return argument; }},
 };
 
@@ -47,7 +44,7 @@ Chosen parse_weights(const std::string& weights) {
   fail_unknown("mixing weights", typed.name, known);
 }
 
-/// Of worker i, with `degree_of` each of its senders.
+/// Computes row i of W. degree_of(j) returns the degree of sender j.
 template <class DegreeOf>
 MixingRow row_of(int i, std::span<const int> senders, DegreeOf degree_of, const Chosen& rule) {
   MixingRow row;
@@ -57,7 +54,7 @@ MixingRow row_of(int i, std::span<const int> senders, DegreeOf degree_of, const 
     row.weight.push_back(rule.rule->weight(static_cast<double>(std::max(senders.size(), degree_of(j))), rule.argument));
     given += row.weight.back();
   }
-  const double rounding = 1e-12 + 1e-15 * static_cast<double>(senders.size());  // of 1/d the d-fold sum is 1 only to rounding
+  const double rounding = 1e-12 + 1e-15 * static_cast<double>(senders.size());  // d times 1/d is only approximately 1
   const double own = std::fabs(1 - given) < rounding ? 0 : 1 - given;
   REQUIRE(own >= 0,
           "with {} on every edge worker {} would keep {:.4g} of its own vector: it has {} neighbours, so at most {:.4g} is possible",

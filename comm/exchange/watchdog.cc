@@ -1,0 +1,179 @@
+#include "comm/exchange/watchdog.h"
+
+#include <errno.h>
+#include <fmt/format.h>
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <mutex>
+#include <string_view>
+#include <tuple>
+
+#include "comm/exchange/progress_beacon.h"
+#include "kernels/device/host_wait.h"
+
+namespace skewbench::exchange {
+
+namespace {
+
+constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the rest are only counted
+
+std::mutex answer_mutex;
+std::vector<PendingMessage> last_answer;
+
+sigset_t only(int number) {
+  sigset_t set;
+  sigemptyset(&set);
+  sigaddset(&set, number);
+  return set;
+}
+
+/// Waits up to `seconds` for SIGTERM and returns whether it arrived.
+bool wait_for_sigterm(double seconds) {
+  const sigset_t sigterm = only(SIGTERM);
+  const auto whole = static_cast<time_t>(seconds);
+  const timespec wait{whole, static_cast<long>((seconds - static_cast<double>(whole)) * 1e9)};
+  struct sigaction action{};
+  return sigtimedwait(&sigterm, nullptr, &wait) == SIGTERM && sigaction(SIGTERM, nullptr, &action) == 0 && action.sa_handler != SIG_IGN;
+}
+
+int64_t nanoseconds_on(clockid_t clock) {
+  timespec time{};
+  clock_gettime(clock, &time);
+  return time.tv_sec * 1'000'000'000 + time.tv_nsec;
+}
+
+/// Formats one entry per edge, summing the pieces of its message.
+std::string describe(const std::vector<PendingMessage>& missing) {
+  std::map<std::tuple<bool, int, int>, int64_t> edges;
+  for (const auto& [from, to, bytes, is_sent] : missing) edges[{is_sent, from, to}] += bytes;
+  std::string text;
+  std::size_t named = 0;
+  for (const auto& [edge, bytes] : edges) {
+    if (++named > kMaxListedEdges) return text + fmt::format(" and {} more edges", edges.size() - kMaxListedEdges);
+    const auto [is_sent, from, to] = edge;
+    text += fmt::format("{}worker {} waits for worker {}{} (edge {} -> {}, {} bytes missing)", named > 1 ? ", " : "", is_sent ? from : to,
+                        is_sent ? to : from, is_sent ? " to take its message" : "", from, to, bytes);
+  }
+  return text;
+}
+
+}  // namespace
+
+void Activity::answer(std::vector<PendingMessage> missing) {
+  const std::lock_guard lock(answer_mutex);
+  last_answer = std::move(missing);
+  report_requested = false;
+}
+
+/// The state of the main thread, as sampled by the watchdog.
+struct Watchdog::Snapshot {
+  uint64_t waits = 0, calls = 0;
+  std::string_view call;
+  std::vector<PendingMessage> missing;
+
+  bool is_waiting() const { return waits % 2 == 1; }
+  bool is_in_call() const { return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test"); }  // MPI_Test never blocks
+  int64_t bytes() const {
+    int64_t sum = 0;
+    for (const PendingMessage& message : missing) sum += message.bytes;
+    return sum;
+  }
+  /// Whether there has been no observable progress since `last`.
+  bool is_stuck_since(const Snapshot& last) const {
+    if (!is_waiting()) return is_in_call() && calls == last.calls;
+    return waits == last.waits && (missing.empty() || last.missing.empty() || bytes() == last.bytes());
+  }
+};
+
+/// Samples the main thread. If it is waiting, requests its list of pending messages.
+Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) const {
+  Snapshot snapshot{activity.waits, activity.calls, activity.call.load(), {}};
+  if (!snapshot.is_waiting() || !(always_query || snapshot.waits == last.waits)) return snapshot;
+  activity.report_requested = true;
+  // A main thread that shares its core may reply late, but launchers kill one second after SIGTERM.
+  for (int i = 0; i < 300 && activity.report_requested; ++i) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  if (activity.report_requested) return snapshot;
+  const std::lock_guard lock(answer_mutex);
+  snapshot.missing = last_answer;
+  return snapshot;
+}
+
+void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
+  std::string text =
+      fmt::format("{}: {}", program_invocation_short_name, rank < 0 ? "a rank during start-up" : fmt::format("rank {}", rank.load()));
+  if (activity.step >= 0) text += fmt::format(", step {}", activity.step.load());
+  text += ": ";
+  if (snapshot.is_waiting()) {
+    text += snapshot.missing.empty() ? "waits for messages" : describe(snapshot.missing);
+  } else if (snapshot.is_in_call()) {
+    text += fmt::format("waits in {}", snapshot.call.substr(0, snapshot.call.find('(')));
+  } else {
+    text += "computes, waits for nobody";
+  }
+  if (seconds >= 1 || code == kTimeoutExitCode) text += fmt::format(", for {:.3g} s", seconds);
+  text += code == kTimeoutExitCode ? ": its patience is over\n" : "\n";
+  if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
+  }  // nowhere to report a failure
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));  // Open MPI's launcher drops unread output when the last rank exits
+  _exit(code);
+}
+
+void Watchdog::watch(clockid_t main_thread_clock) const {
+  // Time is counted in polls, so that time spent suspended by a scheduler does not count.
+  const double interval = patience_ > 0 ? std::min(1.0, patience_ / 4) : 1.0;
+  Snapshot last;
+  double seconds = 0, since_received = 0, since_sent = 0;
+  while (true) {
+    const int64_t processor_time = nanoseconds_on(main_thread_clock);
+    const uint64_t device_waits = device::HostWait::count;
+    const bool got_sigterm = wait_for_sigterm(interval);
+    if (is_over_) return;
+    Snapshot snapshot = sample(/*always_query=*/got_sigterm, last);  // new waits are queried only on SIGTERM
+    if (!snapshot.is_stuck_since(last)) seconds = 0;
+    else if (!got_sigterm) seconds += interval;
+    if (got_sigterm) end(snapshot, seconds, 128 + SIGTERM);
+    since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
+    since_sent += interval;
+    const bool is_stuck_on_device = device_waits % 2 == 1 && device_waits == device::HostWait::count;
+    // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
+    const bool makes_progress = seconds == 0 && !is_stuck_on_device && nanoseconds_on(main_thread_clock) > processor_time;
+    if (patience_ > 0 && is_connected_ && makes_progress && since_sent >= patience_ / 4) {
+      beacon_->send();
+      since_sent = 0;
+    }
+    if (patience_ > 0 && std::min(seconds, since_received) >= patience_) end(snapshot, seconds, kTimeoutExitCode);
+    last = std::move(snapshot);
+  }
+}
+
+void block_signal(int number) {
+  const sigset_t blocked = only(number);
+  pthread_sigmask(SIG_BLOCK, &blocked, nullptr);
+}
+
+Watchdog::Watchdog(double patience) : patience_(patience) {
+  block_signal(SIGTERM);
+  clockid_t clock{};
+  pthread_getcpuclockid(pthread_self(), &clock);
+  thread_ = std::thread([this, clock] { watch(clock); });
+}
+
+void Watchdog::connect(std::unique_ptr<ProgressBeacon> beacon) {
+  beacon_ = std::move(beacon);
+  is_connected_ = true;
+}
+
+Watchdog::~Watchdog() {
+  is_over_ = true;
+  pthread_kill(thread_.native_handle(), SIGTERM);
+  thread_.join();
+  const sigset_t sigterm = only(SIGTERM);
+  pthread_sigmask(SIG_UNBLOCK, &sigterm, nullptr);
+}
+
+}  // namespace skewbench::exchange

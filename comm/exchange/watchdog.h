@@ -1,0 +1,107 @@
+// The polling loop in which a rank waits for messages, and the watchdog thread that reports hangs.
+//
+// Once a second the watchdog checks whether the main thread is still in the same wait or MPI call. It makes no MPI calls itself. Ranks that
+// make progress notify all others (progress_beacon.h), so a long computation is not a hang. After `patience` seconds without a byte or a
+// notification, the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks. SIGTERM triggers the
+// same report, so killing one rank of a hung run shows the state of all others:
+//
+//   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
+//   train: rank 0, step 412: computes, waits for nobody
+//
+// The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
+#pragma once
+
+#include <sched.h>
+#include <time.h>
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <thread>
+#include <vector>
+
+namespace skewbench::exchange {
+
+/// An undelivered message between a local and a remote worker.
+struct PendingMessage {
+  int from, to;
+  int64_t bytes;
+  bool is_sent = false;  ///< true if this rank is the sender
+};
+
+constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)
+constexpr double kPatience = 600;      ///< seconds
+
+/// The main thread's current state. Only the main thread writes it, except for `report_requested`. Relaxed ordering suffices for a report.
+struct Activity {
+  std::atomic<int64_t> step{-1};              ///< training step or benchmark round
+  std::atomic<const char*> call{""};          ///< source text of the last MPI call
+  std::atomic<uint64_t> calls{0}, waits{0};   ///< count entries and exits, so odd means inside
+  std::atomic<bool> report_requested{false};  ///< the watchdog requests the pending messages
+
+  void answer(std::vector<PendingMessage> missing);
+};
+inline Activity activity;
+
+/// Increments `count` on entering and on leaving a scope.
+class ScopeCounter {
+ public:
+  explicit ScopeCounter(std::atomic<uint64_t>& count) : count_(count) { add_one(); }
+  ~ScopeCounter() { add_one(); }
+  ScopeCounter(const ScopeCounter&) = delete;
+  ScopeCounter& operator=(const ScopeCounter&) = delete;
+
+ private:
+  void add_one() { count_.store(count_.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed); }
+  std::atomic<uint64_t>& count_;
+};
+
+/// The number of polls before a waiting rank yields its core. The default is a few microseconds. If every rank has a core, MpiSession
+/// raises it to about a millisecond, because another program could keep a yielded core for several.
+inline int polls_before_yielding = 64;
+
+/// Polls is_done(), which drives communication and must not block. `missing()` returns a std::vector<PendingMessage> and is called only at
+/// the watchdog's request. The overhead of a short wait is a few nanoseconds.
+template <class IsDone, class ListPending>
+void wait_until(IsDone is_done, ListPending missing) {
+  const ScopeCounter inside(activity.waits);
+  for (int polls = 1; !is_done(); ++polls) {
+    if (activity.report_requested.load(std::memory_order_relaxed)) activity.answer(missing());
+    if (polls >= polls_before_yielding) sched_yield(), polls = polls_before_yielding;
+  }
+}
+
+/// Blocks a signal in this thread and in threads that it starts later. No signal handler may run inside oneDNN: the AVX2 matrix product of
+/// version 2.6 (Debian 12) points the stack pointer into the heap, where a handler's frame would overwrite other data.
+void block_signal(int number);
+
+class ProgressBeacon;
+
+/// The watchdog thread. MpiSession owns the only instance in a process.
+class Watchdog {
+ public:
+  /// `patience` is the timeout in seconds. 0 disables it.
+  explicit Watchdog(double patience);
+  ~Watchdog();
+  Watchdog(const Watchdog&) = delete;
+  Watchdog& operator=(const Watchdog&) = delete;
+
+  /// Connects this watchdog to those of the other ranks. Call it once.
+  void connect(std::unique_ptr<ProgressBeacon> beacon);
+
+  std::atomic<int> rank{-1};  ///< -1 until MPI is initialised
+
+ private:
+  struct Snapshot;
+  Snapshot sample(bool always_query, const Snapshot& last) const;
+  [[noreturn]] void end(const Snapshot& snapshot, double seconds, int code) const;
+  void watch(clockid_t main_thread_clock) const;
+
+  const double patience_;
+  std::unique_ptr<ProgressBeacon> beacon_;
+  std::atomic<bool> is_connected_{false}, is_over_{false};
+  std::thread thread_;
+};
+
+}  // namespace skewbench::exchange
