@@ -66,7 +66,8 @@ def _figure(rows, looks):
         above, below = axes[column], axes[column + columns]
         ends = []
         for transport, look in looks.items():
-            line = sorted((row for row in rows if (row["topology"], row["transport"]) == (topology, transport)), key=lambda row: row["bytes"])
+            line = sorted((row for row in rows if (row["topology"], row["transport"]) == (topology, transport)),
+                          key=lambda row: row["bytes"])
             if not line:
                 continue
             x = [row["bytes"] for row in line]

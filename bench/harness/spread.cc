@@ -37,7 +37,7 @@ Spread summarise(std::vector<double> samples) {
 std::string why_mistrusted(double share, double least) {
   if (least <= 1) return "";
   const std::string rest = least < share ? fmt::format(", {:.1f} % without taps on the padding", 100 * least) : "";
-  return fmt::format("{:.1f} % of the peak{}: the ruler is wrong", 100 * share, rest);
+  return fmt::format("{:.1f} % of the peak{}: the measured peak is too low", 100 * share, rest);
 }
 
 std::string three_digits(double value) { return fmt::format("{:.{}f}", value, value < 9.995 ? 2 : value < 99.95 ? 1 : 0); }

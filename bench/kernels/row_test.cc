@@ -43,7 +43,7 @@ TEST(Row, OnlyColdArraysComeFromMemory) {
   EXPECT_EQ(row.bound, "compute");
   EXPECT_NEAR(row.roofline, 0.5, 1e-12);
   row.is_cold = true;
-  EXPECT_EQ(derive_rates(row, peaks, false), "500.0 % of the peak: the ruler is wrong");
+  EXPECT_EQ(derive_rates(row, peaks, false), "500.0 % of the peak: the measured peak is too low");
 }
 
 TEST(Row, OnlyTapsOnThePaddingExplainMoreThanAll) {
@@ -53,7 +53,7 @@ TEST(Row, OnlyTapsOnThePaddingExplainMoreThanAll) {
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 8e9}, false), "");
   EXPECT_NEAR(row.roofline, 1.125, 1e-12);
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 6e9}, false),
-            "150.0 % of the peak, 133.3 % without taps on the padding: the ruler is wrong");
+            "150.0 % of the peak, 133.3 % without taps on the padding: the measured peak is too low");
 }
 
 std::vector<std::byte> bytes_of(const std::vector<float>& values) {

@@ -88,7 +88,7 @@ TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   const Outcome outcome = run(contest, {1e30, 1e9, 0, [] { return Peaks{1e30, 2e9, 0}; }});
   EXPECT_FALSE(outcome.is_right);
   EXPECT_EQ(outcome.rows[0].verdict, "MISTRUSTED");
-  EXPECT_NE(outcome.rows[0].reason.find("the ruler is wrong"), std::string::npos) << outcome.rows[0].reason;
+  EXPECT_NE(outcome.rows[0].reason.find("the measured peak is too low"), std::string::npos) << outcome.rows[0].reason;
   EXPECT_TRUE(run(contest, {1e30, 1e9, 0, [] { return kNoLimit; }}).is_right);
 }
 

@@ -38,7 +38,7 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
     MPI_Finalize();
     if (launched_as && std::atoi(launched_as) != 0) throw Error("");  // only the first process prints the error
     fail(
-        "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI than this program was "
+        "the launcher started {} processes ({}), but MPI sees one: it belongs to another MPI, not the one this program was "
         "built with; use that MPI's own mpirun",
         launched, name);
   }

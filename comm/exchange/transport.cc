@@ -145,7 +145,7 @@ std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus) {
     const auto [other, is_first] = rank_of.emplace(gpus[rank], rank);
     if (!is_first)
       return fmt::format(
-          "NCCL wants a GPU for each rank, but ranks {} and {} share {}: start at most as many ranks as GPUs, or use transport mpi",
+          "NCCL needs one GPU per rank, but ranks {} and {} share {}: start at most as many ranks as GPUs, or use transport mpi",
           other->second, rank, gpus[rank]);
   }
   return "";

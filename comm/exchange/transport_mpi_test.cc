@@ -81,7 +81,7 @@ TEST(Transport, NcclNeedsOneGpuPerRank) {
   EXPECT_EQ(why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
   EXPECT_EQ(
       why_gpus_do_not_fit_nccl({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
-      "NCCL wants a GPU for each rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, or use transport mpi");
+      "NCCL needs one GPU per rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, or use transport mpi");
 }
 
 }  // namespace

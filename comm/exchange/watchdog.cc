@@ -113,10 +113,10 @@ void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
   } else if (snapshot.is_in_call()) {
     text += fmt::format("waits in {}", snapshot.call.substr(0, snapshot.call.find('(')));
   } else {
-    text += "computes, waits for nobody";
+    text += "is computing, not waiting";
   }
   if (seconds >= 1 || code == kTimeoutExitCode) text += fmt::format(", for {:.3g} s", seconds);
-  text += code == kTimeoutExitCode ? ": its patience is over\n" : "\n";
+  text += code == kTimeoutExitCode ? ": timed out\n" : "\n";
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
   }  // nowhere to report a failure
   std::this_thread::sleep_for(std::chrono::milliseconds(100));  // Open MPI's launcher drops unread output when the last rank exits

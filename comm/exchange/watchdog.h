@@ -2,11 +2,11 @@
 //
 // Once a second the watchdog checks whether the main thread is still in the same wait or MPI call. It makes no MPI calls itself. Ranks that
 // make progress notify all others (progress_beacon.h), so a long computation is not a hang. After `patience` seconds without a byte or a
-// notification, the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks. SIGTERM triggers the
-// same report, so killing one rank of a hung run shows the state of all others:
+// notification, the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
+// SIGTERM triggers the same report, so killing one rank of a hung run shows the state of all others:
 //
 //   train: rank 1, step 412: worker 4 waits for worker 3 (edge 3 -> 4, 1048576 bytes missing), for 600 s
-//   train: rank 0, step 412: computes, waits for nobody
+//   train: rank 0, step 412: is computing, not waiting
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once

@@ -55,7 +55,7 @@ TEST(Watchdog, TimesOutInAnMpiCall) {
     const InMpi call("MPI_Barrier(everybody)");
     compute();
   };
-  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode), "rank 1, step 412: waits in MPI_Barrier, for 0.* s: its patience is over");
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(kTimeoutExitCode), "rank 1, step 412: waits in MPI_Barrier, for 0.* s: timed out");
 }
 
 TEST(Watchdog, ProgressAndComputationPreventATimeout) {
@@ -123,7 +123,7 @@ TEST(Sigterm, ReportsComputationOrMpiCall) {
     kill(getpid(), SIGTERM);
     compute();
   };
-  EXPECT_EXIT(end(), testing::ExitedWithCode(kSigtermExitCode), "rank 1, step 412: computes, waits for nobody\n$");
+  EXPECT_EXIT(end(), testing::ExitedWithCode(kSigtermExitCode), "rank 1, step 412: is computing, not waiting\n$");
   const auto end_in_call = [] {
     Rank rank(0);
     const InMpi call("MPI_Allreduce(a, b)");

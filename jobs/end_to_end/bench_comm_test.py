@@ -68,7 +68,8 @@ class BenchCommTest(unittest.TestCase):
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
 
     def test_known_limits_are_skipped(self):
-        for transport, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"), ("auto", "100TB", "memory")):
+        for transport, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"),
+                                        ("auto", "100TB", "memory")):
             codes, output, errors = self.run_on(2, "--workers", "2", "--ways", transport, "--sizes", size)
             self.assertEqual(codes, [0, 0], output + errors)
             self.assertEqual(errors.count("--ways is now called --transports"), 1)

@@ -76,7 +76,7 @@ class Refusals(CudaTest):
                     SKEWBENCH_CUDA_MEMORY="20000")
 
     def test_two_ranks_on_one_gpu_with_nccl(self):
-        self.refuse("NCCL wants a GPU for each rank, but ranks 0 and 1 share GPU", {"exchange": "nccl"}, SKEWBENCH_CUDA_SHARED_DEVICE="1")
+        self.refuse("NCCL needs one GPU per rank, but ranks 0 and 1 share GPU", {"exchange": "nccl"}, SKEWBENCH_CUDA_SHARED_DEVICE="1")
 
     def test_no_cudnn(self):
         self.refuse("--kernels vendor: .*", {"kernels": "vendor"}, ranks=1)

@@ -97,7 +97,7 @@ class Ended(RunTest):
     def test_a_rank_that_hangs_is_named_when_patience_is_over(self):
         for _ in range(20):
             output = self.end(lambda _, ranks: os.kill(ranks[2], signal.SIGSTOP), ("patience", "1"))
-            self.assertIn("its patience is over", output)
+            self.assertIn("timed out", output)
             if self.assert_named(output, 2) == 2:
                 return
         self.fail(output)
