@@ -113,6 +113,7 @@ std::string list_text() {
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
+  add("exchange", exchange::list_transports());
   add("skew", partitions::list_partitioners());
   add("dataset", list_all_datasets());
   add("model", list_all_models());

@@ -200,8 +200,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(!is_quadratics || !settings.on_device, "--device {} computes in float32; quadratics are in double and stay on the host",
           options.text("device"));
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);
-  one_of(options, "exchange", {"auto", "shared", "mpi", "neighbours", "staged", "nccl"});
-  exchange::require_way(options.text("exchange"), settings.on_device);
+  exchange::require_transport(options.text("exchange"), settings.on_device);
   one_of(options, "init", {"published", "fan-in", "pytorch"});
   one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean"});
   REQUIRE(has_images || options.text("init") != "pytorch", "--init pytorch initialises layers; {} has none", options.text("model"));
