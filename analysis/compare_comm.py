@@ -69,7 +69,7 @@ def comparison(a, b):
     alone = [len(one.rows) - len(pairs) for one in (a, b)]
     if any(alone):
         notes.append(f"cases in one file only: {alone[0]} in A, {alone[1]} in B")
-    table = layout.Block(", ".join(constant), ["/".join(axes), "A", "B", "B / A", ""], rows, 1, notes)
+    table = layout.Block(textwrap.fill(", ".join(constant), layout.WIDTH), ["/".join(axes), "A", "B", "B / A", ""], rows, 1, notes)
     tally = ", ".join(f"{count[word]} {word}" for word in [*WORDS, *sorted(set(count) - set(WORDS))] if count[word])
     return "\n".join([*differences(a, b), "", layout.as_text(table) if pairs else "no case is in both files", "",
                       f"B is {tally}" if tally else ""]).rstrip()
