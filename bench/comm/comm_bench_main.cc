@@ -5,7 +5,7 @@
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region. An incorrect row shows no time and makes every
-// rank exit with 1. README.md describes the measurements.
+// rank exit with 1. output.md describes the measurements.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -15,7 +15,7 @@ struct Row {
   Case config;
   std::string verdict = "PASSED", reason{};  ///< PASSED, INCORRECT, MISTRUSTED, FAILED, SKIPPED; only the first has times
   harness::Spread seconds{};                 ///< time per round on the slowest rank
-  double bandwidth = kNone;                  ///< at the busiest worker's links, bytes per second (README.md)
+  double bandwidth = kNone;                  ///< at the busiest worker's links, bytes per second (output.md)
   double limit_share = kNone;                ///< the machine's lower bound divided by the median
   /// Seconds per round, averaged over ranks. The baseline does not report them.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
