@@ -26,7 +26,7 @@ LOG_MARK = re.compile(r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[
                       r"|failed: (?P<failed>.*)|interrupted|exit (?P<exit>\d+)\b.*)$")
 STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
 DUE = ("MISSING", "FAILED", "INTERRUPTED")  # a runner starts the cases in these states
-SILENCE = 60.0  # seconds without a sign of a writer on another host or in another container, after which it counts as dead
+SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in another container counts as dead
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
@@ -104,10 +104,10 @@ def writer_may_live(running, space, pid, started):
         return False
     except (OSError, ValueError, TypeError):
         return True
-    if state in "ZX":  # dead, and its parent has not asked for its exit code
+    if state in "ZX":  # a zombie
         return False
     began = boot + float(fields[18]) / os.sysconf("SC_CLK_TCK")
-    return began <= claimed + 2  # a later process has the pid by chance; both clocks count whole seconds
+    return began <= claimed + 2  # a younger process has reused the pid; both clocks count whole seconds
 
 
 class Folder:
@@ -165,8 +165,8 @@ class Folder:
             start = next(first for first in range(number, -1, -1) if " start pid " in lines[first] or first == 0)
             return "FAILED", f"{sentence(lines[start + 1 : number]) or 'exit code ' + mark['exit']}; log: {path}"
         left_queue = mark["job"] and self.knows_jobs
-        running = path.with_suffix(".running.h5")
-        if mark["pid"] and not left_queue and writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
+        locks = (path.with_suffix(suffix) for suffix in (".running.txt", ".running.h5"))  # older drivers write the latter
+        if mark["pid"] and not left_queue and any(writer_may_live(lock, mark["pid_space"], int(mark["pid"]), mark["at"]) for lock in locks):
             return "RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}"
         return "INTERRUPTED", self._slurm_message(mark["job"]) or f"log: {path}"
 

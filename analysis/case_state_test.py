@@ -39,7 +39,7 @@ class StatesTest(FolderTest):
                 self.assertEqual((found[0], found[1][: len(reason)]), (state, reason))
 
     def test_the_pid_space_decides_and_not_the_host_name(self):
-        running, own, no_process = self.folder / "case.running.h5", case_state.pid_space(), 2**30
+        running, own, no_process = self.folder / "case.running.txt", case_state.pid_space(), 2**30
         running.touch()
         self.assertEqual(self.state_of_log(START.format(no_process, "renamed", f" in {own}"))[0], "INTERRUPTED")
         other_container = START.format(no_process, socket.gethostname(), f" in {own}0")
@@ -55,7 +55,7 @@ class StatesTest(FolderTest):
 
     def test_a_job_that_left_the_queue_is_over_despite_a_recent_heartbeat(self):
         (self.folder / "slurm").mkdir()
-        (self.folder / "case.running.h5").touch()
+        (self.folder / "case.running.h5").touch()  # the lock of an older driver
         squeue = self.folder / "squeue"
         for answer, state in (("exit 1", "RUNNING"), ("exit 0", "INTERRUPTED")):
             squeue.write_text(f"#!/bin/sh\n{answer}\n")

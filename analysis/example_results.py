@@ -1,9 +1,7 @@
-"""Writes result files exactly as results/schema.md says, with chosen numbers: what the tests of this folder read."""
+"""Writes example result files with chosen values, for the tests in this folder."""
 
-import contextlib
 import datetime
 import os
-import shutil
 import socket
 import tempfile
 import unittest
@@ -20,13 +18,13 @@ DEFAULTS = {
     "batch": "32", "epochs": "3", "seed": "1", "device": "host", "kernels": "auto", "eval-every": "1", "eval-samples": "2000",
     "eval-workers": "64", "running-stats": "local", "augment": "none",
 }
-IN_THE_PATH = ("dataset", "model", "norm", "topology", "workers", "skew", "algorithm", "seed")
+POSITIONAL = ("dataset", "model", "norm", "topology", "workers", "skew", "algorithm", "seed")
 BUILD = "0123456789abcdef"
 
 
 def case_string(options):
     o = {**DEFAULTS, **options}
-    more = "".join(f"/{key}={o[key]}" for key in sorted(o) if key not in (*IN_THE_PATH, *sweep_file.LAUNCH) and o[key] != DEFAULTS.get(key))
+    more = "".join(f"/{key}={o[key]}" for key in sorted(o) if key not in (*POSITIONAL, *sweep_file.LAUNCH) and o[key] != DEFAULTS.get(key))
     return (f"train:{o['dataset']}/{o['model']}/{o['norm']}/{o['topology']}/n{o['workers']}/{o['skew']}/{o['algorithm']}"
             f"/seed{o['seed']}{more}")
 
@@ -36,12 +34,11 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
                   consensus=None, loss_of_average=None, lowest_loss=None, started=None, build=BUILD, payload=None, recorded=None):
     """Writes one file into `folder` and returns its path.
 
-    `accuracy`: fractions, one row per evaluation and one column per evaluated worker; its first row is epoch 0. Each epoch
-    has 10 steps, and worker i sends payload_per_step bytes a step whatever i, or `payload` [rows, workers] in all; the last two rows are on
-    the full test set. Top-5 errors are half of the top-1 errors. `recorded`: {name: (sentence, values [rows, workers])}; by the virtual
-    clock an epoch takes worker i i + 1 seconds.
-    `options` may hold what a sweep states besides those of the driver: ranks, nodes, mpi. `state`: complete, running (as its writer left it
-    when it was killed: SWMR flags set), interrupted.
+    `accuracy` holds fractions, [evaluations, evaluated workers], starting at epoch 0. Top-5 errors are half of the top-1 errors.
+    An epoch has 10 steps and takes i + 1 virtual seconds on worker i. The last two rows use the full test set.
+    Each worker sends `payload_per_step` bytes per step, unless `payload` gives cumulative bytes, [rows, workers].
+    `recorded` is {name: (description, values [rows, workers])}. `state` is complete, running or interrupted.
+    `options` may include ranks, nodes and mpi as well as driver options.
     """
     config = {**DEFAULTS, **(options or {})}
     accuracy = np.asarray(accuracy, dtype=np.float64)
@@ -74,66 +71,53 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
         histogram = np.full((workers, 10), 60000 // (10 * workers), dtype=np.int64)
 
     case = case_string(config)
-    suffix = {"complete": ".h5", "running": ".running.h5", "interrupted": ".interrupted-1.h5"}[state]
+    suffix = {"complete": ".h5", "running": ".running.txt", "interrupted": ".interrupted-1.txt"}[state]
     path = Path(folder) / (sweep_file.Case(case, {}, config).stem + suffix)
     path.parent.mkdir(parents=True, exist_ok=True)
     done = state == "complete"
-    writer = path if done else path.with_suffix(".writing")
-    with h5py.File(writer, "w", libver="latest") as file:
-        file.attrs["schema"] = np.int64(2)
-        for key, value in (("suite", "skewbench"), ("kind", "train"), ("case", case), ("started_utc", started),
-                           ("host", socket.gethostname()), ("status", "complete" if done else "running"),
-                           ("verdict", verdict if done else "NOT_VERIFIED"), ("reason", ""),
-                           ("ended_utc", "2024-05-01T10:01:00Z" if done else "")):
-            file.attrs[key] = value
-        file.attrs["pid_space"] = case_state.pid_space()
-        file.attrs["pid"] = np.int64(os.getpid() if pid is None else pid)
-        groups = {
-            "config": {name: value for name, value in config.items() if name not in sweep_file.LAUNCH},
-            "environment": {
-                "git_revision": "0123abc", "git_dirty": "no", "cpu": "a CPU", "cores": "2", "ranks": str(ranks),
-                "oversubscribed": oversubscribed, "mpi": "an MPI", "onednn": "2.6.3", "hdf5": "1.10.8", "compiler": "g++ 12",
-                "instruction_set": "AVX-512", "argv": "train --case " + case, "build": build,
-                **({"warning": warning} if warning else {}),
-                **({"variant": sweep_file.variant(config)} if sweep_file.variant(config) else {}),
-            },
-            "topology": {"name": config["topology"], "workers": config["workers"], "period": "1", "lanes": "1", "diameter": "8",
-                         "max_degree": "2", "spectral_gap": "0.0507", "smallest_eigenvalue": "-0.333333"},
-            "model": {"parameters": "79510", "vector_length": "79600", "flops_per_sample": "47700000"},
-            "partition": {},
-        }
-        if lowest_loss is not None:
-            groups["model"]["lowest_loss"] = str(lowest_loss)
-        for group, attributes in groups.items():
-            file.create_group(group).attrs.update(attributes)
-        file["topology"]["edges"] = np.array([[0, 0, i, (i + 1) % workers] for i in range(workers)], dtype=np.int32)
-        file["partition"]["class_histogram"] = histogram
-        file["partition"]["samples"] = histogram.sum(axis=1)
-        file["evaluated_workers"] = np.arange(evaluated, dtype=np.int32)
-        file["edge_bytes"] = np.zeros((0, 4), dtype=np.int64)
-        for key, values in rows.items():
-            file.create_dataset(key, shape=(0, *values.shape[1:]), maxshape=(None, *values.shape[1:]), dtype=values.dtype)
-        for name, (sentence, _) in recorded.items():
-            file["recorded"][name].attrs["sentence"] = sentence
-        with contextlib.suppress() if done else _killed(file, writer, path):
-            for key, values in rows.items():
-                file[key].resize(len(values), axis=0)
-                file[key][...] = values
-                file[key].flush()
+    groups = {
+        "config": {name: value for name, value in config.items() if name not in sweep_file.LAUNCH},
+        "environment": {
+            "git_revision": "0123abc", "git_dirty": "no", "cpu": "a CPU", "cores": "2", "ranks": str(ranks),
+            "oversubscribed": oversubscribed, "mpi": "an MPI", "onednn": "2.6.3", "hdf5": "1.10.8", "compiler": "g++ 12",
+            "instruction_set": "AVX-512", "argv": "train --case " + case, "build": build, "warning": warning or None,
+            "variant": sweep_file.variant(config) or None,
+        },
+        "topology": {"name": config["topology"], "workers": config["workers"], "period": "1", "lanes": "1", "diameter": "8",
+                     "max_degree": "2", "spectral_gap": "0.0507", "smallest_eigenvalue": "-0.333333"},
+        "model": {"parameters": "79510", "vector_length": "79600", "flops_per_sample": "47700000", "lowest_loss": lowest_loss},
+    }
+    attributes = {
+        "schema": 2, "suite": "skewbench", "kind": "train", "case": case, "status": "complete" if done else "running",
+        "verdict": verdict if done else "NOT_VERIFIED", "reason": "", "started_utc": started,
+        "ended_utc": "2024-05-01T10:01:00Z" if done else "", "host": socket.gethostname(), "pid_space": case_state.pid_space(),
+        "pid": os.getpid() if pid is None else pid,
+        **{f"{group}/{key}": str(value) for group in groups for key, value in groups[group].items() if value is not None},
+        **{f"recorded/{name}/sentence": sentence for name, (sentence, _) in recorded.items()},
+    }
+    (_write_hdf5 if done else _write_text)(path, attributes, np.arange(evaluated, dtype=np.int32), histogram, rows)
     return path
 
 
-@contextlib.contextmanager
-def _killed(file, writer, path):
-    """What is on disk while the SWMR writer still holds the file is what a killed one leaves."""
-    file.swmr_mode = True
-    yield
-    shutil.copyfile(writer, path)
-    os.unlink(writer)
+def _write_hdf5(path, attributes, evaluated_workers, histogram, rows):
+    with h5py.File(path, "w", libver="latest") as file:
+        file.update({"evaluated_workers": evaluated_workers, "partition/class_histogram": histogram, **rows})
+        for key, value in attributes.items():
+            parent, name = os.path.split(f"/{key}")
+            (file[parent] if parent in file else file.create_group(parent)).attrs[name] = value
+
+
+def _write_text(path, attributes, evaluated_workers, histogram, rows):
+    def fields(*arrays):
+        return "\t".join(" ".join(map(str, np.ravel(values))) for values in arrays)
+
+    header = attributes | {"evaluated_workers": fields(evaluated_workers), "partition/class_histogram": fields(*histogram)}
+    lines = [f"{key}\t{value}".replace("\\", r"\\").replace("\n", r"\n") for key, value in header.items()]
+    path.write_text("\n".join([*lines, "", "\t".join(rows), *map(fields, *rows.values()), ""]), encoding="utf-8")
 
 
 class ExampleRuns(unittest.TestCase):
-    """A test with a folder of runs of its own, and one sweep's folder in it."""
+    """Provides a temporary runs folder that contains the folder of one sweep."""
 
     def setUp(self):
         folder = tempfile.TemporaryDirectory()
@@ -145,7 +129,7 @@ class ExampleRuns(unittest.TestCase):
         return write_example(self.folder, {"workers": "2", **(options or {})}, accuracy=accuracy, **more)
 
     def sweep(self, *cases):
-        """The folder as seen by a sweep file whose cases have these options besides two workers; without any, as a mere folder."""
+        """Loads the folder as a sweep that expects these cases (options, with two workers by default)."""
         configs = [{**DEFAULTS, "workers": "2", **options} for options in cases]
         expected = [sweep_file.Case(case_string(config), config, config, BUILD) for config in configs]
         return sweep_cases.collect("s", self.folder, expected)

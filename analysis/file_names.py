@@ -12,7 +12,7 @@ LONGEST_WORD, LONGEST_WORDS = 24, 64  # with digits and any suffix, a name stays
 FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", "ranks", "nodes", "mpi")
 STANDARD = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
 PREFIXES = {**dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), ""), "workers": "n"}  # other values follow their option's name
-FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|running\.h5|interrupted-\d+\.h5|step-\d+\.checkpoint)")
+FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|(?:running|interrupted-\d+)\.(?:txt|h5)|step-\d+\.checkpoint)")
 
 
 def digits(name):

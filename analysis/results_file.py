@@ -1,14 +1,11 @@
-"""Reads a training run's result file (results/schema.md) into a `Run`.
+"""Reads a result file (results/schema.md) into a `Run`: HDF5 for a complete run, text for an unfinished one.
 
-Whatever can be wrong with a file (foreign, truncated, of a later schema, rows that contradict each other) becomes one
-`UnreadableResult` with one sentence, so that a folder with one bad file still gives a table, and says which file is not in it.
+Any defect in a file raises `UnreadableResult`, so that callers can skip the file, report it and still print a table.
 """
 
 from __future__ import annotations  # Python 3.9
 
-import ctypes
 import multiprocessing
-import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,10 +16,10 @@ import numpy as np
 from analysis import sweep_file
 from analysis.case_state import writer_may_live
 
-SCHEMA = 2  # the latest; in 1 a text has a fixed length, which h5py takes for bytes
-LONGEST_READ = 60.0  # seconds; a file takes some hundredths
-UNFINISHED_NAME = re.compile(r"\.(running|interrupted-\d+)\.h5$")
-# Datasets with a row per evaluation: their type, and whose values a row holds ("" for one value).
+SCHEMA = 2  # the latest; schema 1 has fixed-length strings, which h5py reads as bytes
+READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths
+UNFINISHED_NAME = re.compile(r"\.(running|interrupted-\d+)\.(txt|h5)$")  # older drivers wrote .h5
+# The per-evaluation datasets: element type and second axis ("" for none).
 COLUMNS = {
     "epoch": (float, ""), "step": (int, ""), "samples": (int, ""), "train_loss": (float, ""), "evaluated_samples": (int, ""),
     "full": (int, ""), "loss": (float, "evaluated workers"), "accuracy": (float, "evaluated workers"),
@@ -31,22 +28,25 @@ COLUMNS = {
     "seconds_compute": (float, "ranks"), "seconds_exchange": (float, "ranks"), "seconds_wait": (float, "ranks"),
     "seconds_mix": (float, "ranks"), "seconds_evaluation": (float, "ranks"), "seconds_total": (float, ""),
 }
+RECORDED = (float, "workers")  # the same for every dataset in the group `recorded`
+GROUPS = ("config", "environment", "topology", "model")
+HISTOGRAM = "partition/class_histogram"
 CLOCK = "virtual_seconds"  # in the group `recorded`
 
 
 class UnreadableResult(Exception):
-    """One sentence: which file, and why nothing is read from it."""
+    """The message is one line with the file name and the reason."""
 
 
 @dataclass
 class Run:
-    """One result file. `rows` holds the datasets of the root that have one row per evaluation, all cut to the same length.
+    """One result file. `rows` holds the root datasets that have one row for each of the E evaluations.
 
-    `recorded`: {name: [E, workers]}, the virtual clock and what the algorithm recorded; `sentences` say what each is.
+    `recorded` is {name: [E, workers]}: the virtual clock and the algorithm's statistics. `sentences` holds their descriptions.
     """
 
     path: Path
-    state: str  # complete, running (its process lives), interrupted
+    state: str  # complete, running (its process is alive) or interrupted
     case: str
     verdict: str
     reason: str
@@ -67,7 +67,7 @@ class Run:
 
     @property
     def name(self):
-        """The case, and what tells this run from others of it."""
+        """The case string, followed by the variant if there is one."""
         return sweep_file.full_name(self.case, self.config)
 
     @property
@@ -99,7 +99,7 @@ class Run:
         return workers.min(axis=1) if metric == "worst" else workers.mean(axis=1)
 
     def at_the_end(self, values, last=1):
-        """Mean of `values` [E] over the `last` evaluations, fewer if there are fewer. The one before the first step counts only alone."""
+        """Mean of `values` [E] over at most `last` final evaluations. The initial evaluation counts only if it is the only one."""
         trained = np.count_nonzero(self.rows["step"])
         return float(np.mean(values[-min(last, max(1, trained)):]))
 
@@ -108,81 +108,55 @@ class Run:
         return self.rows["payload_bytes"].mean(axis=1)
 
     def payload_up_and_down(self):
-        """[E, 2] bytes so far that a worker of a star sent to its centre and got from it, mean over the others; None elsewhere."""
+        """[E, 2] cumulative bytes to and from the centre of a star, mean over the leaves. None for other topologies."""
         if self.topology.get("name") != "star":
             return None
         centre, others = self.rows["payload_bytes"][:, 0], self.rows["payload_bytes"][:, 1:]
         return np.stack([others.mean(axis=1), centre / others.shape[1]], axis=1)
 
     def seconds(self, clock="measured"):
-        """[E] so far: `virtual`, of the slowest worker's clock (NaN in files without one), or `measured`, wall time without the
-        evaluations, which every rank waits for: they measure, they do not train."""
+        """[E] elapsed time. `virtual` is the slowest worker's virtual clock (NaN if the file has none). `measured` is wall time
+        without evaluation."""
         if clock == "virtual":
             return self.recorded[CLOCK].max(axis=1) if CLOCK in self.recorded else np.full(self.evaluations, np.nan)
         return self.rows["seconds_total"] - self.rows["seconds_evaluation"].max(axis=1)
 
     def steps_to_optimum(self, suboptimality):
-        """Of the first evaluation at which the averaged model's loss is that close to the lowest there is; infinite if none is,
-        NaN where nobody knows the lowest."""
+        """Step of the first evaluation at which the averaged model's loss is within `suboptimality` of the optimum.
+        Infinite if there is none, NaN if the optimum is unknown."""
         above = self.rows["loss_of_average"] - float(self.model.get("lowest_loss", "nan"))
         if np.isnan(above).all():
             return float("nan")
         return float(next(iter(self.rows["step"][above <= suboptimality]), np.inf))
 
     def label_skew(self):
-        """Mean over workers of the total variation distance between its classes and all classes: 0 = equal mixes. None without classes."""
+        """Mean total variation distance between a worker's class distribution and the global one. None without classes."""
         histogram = self.class_histogram
         if histogram is None or histogram.sum() == 0:
             return None
         held = histogram[histogram.sum(axis=1) > 0]
         own = held / held.sum(axis=1, keepdims=True)
-        everywhere = histogram.sum(axis=0) / histogram.sum()
-        return float(0.5 * np.abs(own - everywhere).sum(axis=1).mean())
+        overall = histogram.sum(axis=0) / histogram.sum()
+        return float(0.5 * np.abs(own - overall).sum(axis=1).mean())
 
 
 def read_run(path):
-    """Reads one file; raises UnreadableResult. Another process does it: on damaged content HDF5 can crash, or loop for ever."""
+    """Returns the Run in one file. Raises UnreadableResult."""
     path = Path(path)
-    receiver, sender = multiprocessing.Pipe(duplex=False)
-    reader = multiprocessing.get_context("fork").Process(target=_send_run, args=(sender, path), daemon=True)
-    reader.start()
-    sender.close()
-    try:
-        found = receiver.recv() if receiver.poll(LONGEST_READ) else "it is damaged, HDF5 does not end"
-    except EOFError:
-        found = "it is damaged, HDF5 crashes"
-    finally:
-        reader.kill()
-        reader.join()
-        receiver.close()
+    found = _run_or_error(path) if UNFINISHED_NAME.search(path.name) else _read_in_child_process(path)
     if isinstance(found, str):
         raise UnreadableResult(f"{path.name} cannot be read: {found}")
     return found
 
 
-def _send_run(sender, path):
-    """Sends the Run, or why there is none. A file whose name says `running` or `interrupted` is opened in SWMR mode."""
-    unfinished = UNFINISHED_NAME.search(path.name) is not None
-    try:
-        with _open(path, unfinished) as file:
-            run = _read_open_file(path, file)
-        if unfinished:
-            lives = path.name.endswith(".running.h5") and writer_may_live(path, run.pid_space, run.pid, run.started)
-            run.state = "running" if lives else "interrupted"
-        elif run.state != "complete":
-            raise ValueError(f"it has the name of a complete run but its status is '{run.state}'")
-        sender.send(run)
-    except Exception as error:  # damaged content makes h5py and numpy raise whatever they like
-        sender.send(" ".join(str(error).split()) or type(error).__name__)
-
-
 def read_folder(folder, stem=None):
-    """All runs of a folder, or those named `stem`, sorted by name, and one sentence per file that was skipped.
+    """Returns the runs of a folder (all, or those named `stem`) sorted by name, and one message per skipped file.
 
-    A folder that is not there is empty; a file is a folder of one.
+    A missing folder counts as empty. `folder` may also be a single file.
     """
-    runs, skipped = [], []
-    for path in [Path(folder)] if Path(folder).is_file() else sorted(Path(folder).glob("*.h5")):
+    folder, runs, skipped = Path(folder), [], []
+    unfinished = (path for path in folder.glob("*.txt") if UNFINISHED_NAME.search(path.name))
+    for path in [folder] if folder.is_file() else sorted([*folder.glob("*.h5"), *unfinished]):
         if stem not in (None, UNFINISHED_NAME.sub(".h5", path.name)[:-3]):
             continue
         try:
@@ -192,101 +166,125 @@ def read_folder(folder, stem=None):
     return runs, skipped
 
 
-def _open(path, unfinished):
-    if not path.is_file() or path.stat().st_size == 0:
-        raise ValueError("it is empty" if path.is_file() else "it is not a file")
+def _read_in_child_process(path):
+    """Isolates HDF5, which can crash or hang on a damaged file."""
+    receiver, sender = multiprocessing.Pipe(duplex=False)
+    reader = multiprocessing.get_context("fork").Process(target=lambda: sender.send(_run_or_error(path)), daemon=True)
+    reader.start()
+    sender.close()
+    try:
+        return receiver.recv() if receiver.poll(READ_TIMEOUT) else "it is damaged (HDF5 hangs)"
+    except EOFError:
+        return "it is damaged (HDF5 crashes)"
+    finally:
+        reader.kill()
+        reader.join()
+        receiver.close()
+
+
+def _run_or_error(path):
+    try:
+        if not path.is_file() or path.stat().st_size == 0:
+            return "it is empty" if path.is_file() else "it is not a file"
+        if not UNFINISHED_NAME.search(path.name):
+            return _read_hdf5(path)
+        return _read_text(path) if path.suffix == ".txt" else "it is an unfinished result in the format of an older driver"
+    except BlockingIOError:
+        return "it is open for writing in another program"
+    except KeyError as error:
+        return f"it is incomplete: {error}"
+    except Exception as error:  # h5py and numpy raise many types on damaged input
+        return " ".join(str(error).split()) or type(error).__name__
+
+
+def _read_hdf5(path):
     if not h5py.is_hdf5(path):
         raise ValueError("it is not an HDF5 file")
-    if unfinished:
-        try:
-            return _open_growing(path)
-        except OSError:
-            pass  # its flags were cleared since: an ordinary file
-    try:
-        return h5py.File(path, "r")
-    except BlockingIOError as error:
-        raise BlockingIOError(error.errno, "it is open for writing in another program") from None
+    with h5py.File(path, "r") as file:
+        attributes = {key: _text(value) for key, value in file.attrs.items()}
+        _check_format(attributes)
+        if attributes["status"] != "complete":
+            raise ValueError(f"it has the name of a complete run but its status is '{attributes['status']}'")
+        for name in (*GROUPS, *(f"recorded/{key}" for key in file.get("recorded", ()))):
+            attributes |= {f"{name}/{key}": _text(value) for key, value in file[name].attrs.items()}
+        return _make_run(path, "complete", attributes, file)
 
 
-def _open_growing(path):
-    """In SWMR mode. Metadata with a wrong checksum is read again for about 0.1 s (a writer may be at it), then the read fails.
+def _read_text(path):
+    header, _, table = path.read_bytes().decode(errors="replace").partition("\n\n")
+    lines = (line.partition("\t") for line in header.split("\n"))
+    attributes = {key: re.sub(r"\\(.)", lambda escape: escape[1].replace("n", "\n"), value) for key, _, value in lines}
+    _check_format(attributes)
+    if "\n" not in table:
+        raise ValueError("its header is truncated")
+    names, *rows, _torn = (line.split("\t") for line in table.split("\n"))
+    if any(len(row) != len(names) for row in rows):
+        raise ValueError("a row has the wrong number of columns")
 
-    HDF5's own 100 attempts double their pause each: on a file that was cut off they never end. h5py does not pass the setting
-    on, so HDF5 is asked itself, through the libraries that h5py has loaded.
-    """
-    access = h5py.h5p.create(h5py.h5p.FILE_ACCESS)
-    attempts = 26  # pauses of 1, 2, 4 ... 2^25 nanoseconds
-    if ctypes.CDLL(h5py.h5p.__file__).H5Pset_metadata_read_attempts(ctypes.c_int64(access.id), ctypes.c_uint(attempts)) < 0:
-        raise RuntimeError("HDF5 does not limit its attempts to read")
-    file = h5py.File(h5py.h5f.open(os.fsencode(path), h5py.h5f.ACC_RDONLY | h5py.h5f.ACC_SWMR_READ, fapl=access))
-    if file.id.get_filesize() > path.stat().st_size:
-        raise ValueError("it is truncated")
-    return file
+    datasets = {"evaluated_workers": np.array(attributes["evaluated_workers"].split(), int)}
+    if attributes[HISTOGRAM]:
+        datasets[HISTOGRAM] = np.array([counts.split() for counts in attributes[HISTOGRAM].split("\t")], int)
+    shapes = _row_shapes(attributes, datasets)
+    for index, name in enumerate(names):
+        kind, axis = COLUMNS.get(name, RECORDED)
+        datasets[name] = np.array([row[index].split() for row in rows], kind).reshape(len(rows), *shapes[axis])
+    owner = attributes["pid_space"], int(attributes["pid"]), attributes["started_utc"]
+    is_running = path.name.endswith(".running.txt") and writer_may_live(path, *owner)
+    return _make_run(path, "running" if is_running else "interrupted", attributes, datasets)
 
 
-def _read_open_file(path, file):
-    attributes = {key: _text(value) for key, value in file.attrs.items()}
+def _check_format(attributes):
     if "schema" not in attributes or attributes.get("suite") != "skewbench":
-        raise ValueError("it is an HDF5 file but not a result of skewbench, without suite and schema attributes of ours")
+        raise ValueError("it is not a skewbench result")
     if not 1 <= int(attributes["schema"]) <= SCHEMA:
-        raise ValueError(f"it has schema {attributes['schema']}, and this analysis is older: it reads schemas up to {SCHEMA}")
+        raise ValueError(f"it has schema {attributes['schema']}, but this version reads only schemas up to {SCHEMA}")
     if attributes.get("kind") != "train":
         raise ValueError(f"it holds a '{attributes.get('kind', '')}' result, not a training run")
-    groups = {group: {key: _text(value) for key, value in file[group].attrs.items()}
-              for group in ("config", "environment", "topology", "model")}
-    stated = groups["environment"].get("variant", "")  # ranks=4,mpi=tcp: from here on like options of the driver
-    groups["config"] |= dict(pair.partition("=")[::2] for pair in stated.split(",") if pair)
-    workers, evaluated_workers = int(groups["config"]["workers"]), file["evaluated_workers"][:]
-    rows, recorded = _read_rows(path, file, {"workers": workers, "evaluated workers": len(evaluated_workers),
-                                             "ranks": int(groups["environment"]["ranks"])})
-    histogram = _read(file["partition/class_histogram"], int, [workers, None]) if "partition/class_histogram" in file else None
+
+
+def _row_shapes(attributes, datasets):
+    return {"": [], "workers": [int(attributes["config/workers"])], "ranks": [int(attributes["environment/ranks"])],
+            "evaluated workers": [len(datasets["evaluated_workers"])]}
+
+
+def _make_run(path, state, attributes, datasets):
+    """Validates the contents of either format. `attributes` and `datasets` are keyed by HDF5 path."""
+    def group(name):
+        return {key.split("/")[1]: value for key, value in attributes.items() if key.startswith(f"{name}/")}
+
+    def column(name, kind, axis):
+        if name == "accuracy_top5" and name not in datasets:  # older drivers did not measure it
+            return np.full(datasets["accuracy"].shape, np.nan)
+        return _checked(name, datasets[name], kind, [len(datasets["epoch"]), *shapes[axis]])
+
+    shapes, groups = _row_shapes(attributes, datasets), {name: group(name) for name in GROUPS}
+    variant = groups["environment"].get("variant", "")  # such as ranks=4,mpi=tcp; treated like driver options
+    groups["config"] |= dict(pair.partition("=")[::2] for pair in variant.split(",") if pair)
+    rows = {name: column(name, *layout) for name, layout in COLUMNS.items()}
+    if not np.all(np.diff(rows["epoch"]) > 0):
+        raise ValueError("its epochs are not increasing")
+    histogram = _checked(HISTOGRAM, datasets[HISTOGRAM], int, [*shapes["workers"], None]) if HISTOGRAM in datasets else None
     return Run(
-        path=path, state=attributes["status"], case=attributes["case"], verdict=attributes["verdict"],
-        reason=attributes.get("reason", ""), started=attributes["started_utc"], ended=attributes.get("ended_utc", ""),
-        host=attributes.get("host", ""), pid=int(file.attrs.get("pid", 0)), rows=rows, recorded=recorded,
-        sentences={key: _text(file["recorded"][key].attrs.get("sentence", key)) for key in recorded}, evaluated_workers=evaluated_workers,
-        class_histogram=histogram, pid_space=attributes.get("pid_space", ""), **groups,
+        path=path, state=state, case=attributes["case"], verdict=attributes["verdict"], reason=attributes.get("reason", ""),
+        started=attributes["started_utc"], ended=attributes.get("ended_utc", ""), host=attributes.get("host", ""),
+        pid=int(attributes.get("pid", 0)), pid_space=attributes.get("pid_space", ""), rows=rows,
+        recorded={name: column(f"recorded/{name}", *RECORDED) for name in group("recorded")}, sentences=group("recorded"),
+        evaluated_workers=datasets["evaluated_workers"][:], class_histogram=histogram, **groups,
     )
 
 
-def _read_rows(path, file, widths):
-    """Those of the root, and those of `recorded`.
-
-    Between two flushes of a running file one dataset may already be a row longer than another: all are cut to the shortest.
-    """
-    recorded = [f"recorded/{key}" for key in file.get("recorded", ())]
-    columns = COLUMNS | dict.fromkeys(recorded, (float, "workers"))
-    if "accuracy_top5" not in file:  # older drivers did not measure it
-        del columns["accuracy_top5"]
-    length = min(_whole_rows(path, file[key]) for key in columns)
-    found = {key: _read(file[key], kind, [None, widths[whose]] if whose else [None], length) for key, (kind, whose) in columns.items()}
-    found.setdefault("accuracy_top5", np.full_like(found["accuracy"], np.nan))
-    if not np.all(np.diff(found["epoch"]) > 0):
-        raise ValueError("its epochs do not rise from row to row")
-    return {key: found[key] for key in COLUMNS}, {key.partition("/")[2]: found[key] for key in recorded}
-
-
-def _whole_rows(path, dataset):
-    """How many rows come before the first chunk that reaches beyond the end of a file that was cut off: HDF5 reads zeros there."""
-    chunks = []
-    if dataset.chunks:
-        dataset.id.chunk_iter(chunks.append)
-    size = path.stat().st_size
-    return min([len(dataset), *(chunk.chunk_offset[0] for chunk in chunks if chunk.byte_offset + chunk.size > size)])
-
-
-def _read(dataset, kind, shape, length=None):
-    """The first `length` rows as `kind`, float or int. Refused: another shape (None fits any length), and numbers that cannot be."""
+def _checked(name, dataset, kind, shape):
+    """Returns a dataset as an array of `kind`. Rejects a wrong type or shape (None matches any length) and out-of-range values."""
     fits = len(dataset.shape) == len(shape) and all(wanted in (None, found) for wanted, found in zip(shape, dataset.shape))
     if not fits or not np.can_cast(dataset.dtype, kind, "same_kind"):
         wanted = " x ".join("any" if size is None else str(size) for size in shape)
-        raise ValueError(f"its dataset '{dataset.name}' is {dataset.dtype} of shape {dataset.shape}, not {kind.__name__} of {wanted}")
-    values = dataset[:length].astype(kind)
-    own = dataset.name.startswith("/recorded/")  # an algorithm's own values may be anything
-    lowest, highest = -np.inf if own or "loss" in dataset.name else 0, 1 if "accuracy" in dataset.name and not own else np.inf
-    impossible = values[(values < lowest) | (values > highest)]  # a NaN is neither: a task without classes has no accuracy
+        raise ValueError(f"its dataset '{name}' is {dataset.dtype} of shape {dataset.shape}, not {kind.__name__} of shape {wanted}")
+    values = dataset[:].astype(kind)
+    unbounded = name.startswith("recorded/") or "loss" in name
+    lowest, highest = (-np.inf, np.inf) if unbounded else (0, 1 if "accuracy" in name else np.inf)
+    impossible = values[(values < lowest) | (values > highest)]  # NaN passes, because a task without classes has no accuracy
     if impossible.size:
-        raise ValueError(f"its dataset '{dataset.name}' holds {impossible[0]:g}, which is not from {lowest:g} to {highest:g}")
+        raise ValueError(f"its dataset '{name}' holds {impossible[0]:g}, outside the range {lowest:g} to {highest:g}")
     return values
 
 

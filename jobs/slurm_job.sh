@@ -8,19 +8,20 @@ job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
 failed=${cases%/*}/$job.failed  # lines that this job has given up; analysis/case_state.py reads them
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of analysis/case_state.py
 count=$(wc -l <"$cases") status=0 warned='' confine=''
+stopped=42  # exit code of a driver that has written a checkpoint on request
 
 mark() { echo "# $(date -u +%FT%TZ) $*" >>"$log"; }
 
-# SIGUSR1 comes 2 minutes before the time limit. The program then saves its state and exits with 42.
+# SIGUSR1 comes 2 minutes before the time limit. The program then saves its state and exits with $stopped.
 forward_warning() { trap 'signalled=yes warned=yes; kill -USR1 $(jobs -p) 2>/dev/null' USR1; }
 
 # Waits for the given processes, and ends them if this shell is killed. Sets `code` to the last exit code.
-# Sets `status` to 42 if any process has saved its state, else to the last failure.
+# Sets `status` to $stopped if any process has saved its state, else to the last failure.
 supervise() {
   exec 9> >(trap "" USR1; read -r _ || kill "$@" 2>/dev/null)
   for child; do
     until signalled=; wait $child; code=$?; [ -z "$signalled" ]; do :; done  # a signal ends `wait`, but not the child
-    [ $code = 0 ] || [ $status = 42 ] || status=$code
+    [ $code = 0 ] || [ $status = $stopped ] || status=$code
   done
   (echo >&9)
 }
@@ -33,8 +34,8 @@ run_case() {
   [ -e "$result" ] && return
   { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; exec "$@"; } >>"$log" 2>&1 &
   supervise $!
-  [ "$code$warned" = 0yes ] && [ ! -e "$result" ] && code=42 status=42  # mpirun of MPICH 4.0 may lose the code after a signal
-  if [ -n "$job" ] && [ $code != 42 ] && [ ! -e "$result" ]; then
+  [ "$code$warned" = 0yes ] && [ ! -e "$result" ] && code=$stopped status=$stopped  # mpirun of MPICH 4.0 may lose the code after a signal
+  if [ -n "$job" ] && [ $code != $stopped ] && [ ! -e "$result" ]; then
     [[ $(scontrol show job "$job") == *JobState=COMPLETING* ]] && return  # the job was cancelled or preempted: the case did not fail
     [ $per_job = 1 ] || echo $line >>"$failed"
   fi
@@ -91,5 +92,5 @@ else
     [ -z "$warned" ] || break
   done
 fi
-if [ $status = 42 ] && [ -n "$job" ]; then scontrol requeue "$job"; fi
+if [ $status = $stopped ] && [ -n "$job" ]; then scontrol requeue "$job"; fi
 exit $status

@@ -110,7 +110,7 @@ class TypedCaseRunner : public CaseRunner {
       REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, ctx_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
-    if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state(), recorded_names());
+    if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state());
     exchange::agree(communicator, [&] {
       if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line), past_.rows);
       if (communicator.rank() == 0 && past_.costs.step == 0) checkpoints_.remove_all();  // damaged or discarded
@@ -263,15 +263,9 @@ class TypedCaseRunner : public CaseRunner {
     description.workers = settings_.workers;
     description.ranks = communicator_.size();
     description.vector_length = ctx_.task().layout().parameters();
-    description.recorded = recorded_names();
+    for (const auto& recorded : ctx_.recorded()) description.recorded.emplace_back(recorded.name, recorded.sentence);
     description.trajectory = settings_.trajectory;
     return description;
-  }
-
-  TextPairs recorded_names() {
-    TextPairs names;
-    for (const auto& recorded : ctx_.recorded()) names.emplace_back(recorded.name, recorded.sentence);
-    return names;
   }
 
   /// Collective. Describes the first non-finite training loss of any worker. Empty if there is none.
@@ -438,10 +432,7 @@ std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::stri
     CaseData data;
     exchange::agree(communicator, [&] {
       exchange::Placement(settings.workers, communicator.size(), communicator.rank());
-      if (communicator.rank() == 0) {
-        const std::string obstacle = why_result_cannot_start(out);
-        REQUIRE(obstacle.empty(), "{}", obstacle);
-      }
+      if (communicator.rank() == 0) require_startable(ResultPaths(out));
       data = load_case(settings);
     });
     return std::make_unique<TypedCaseRunner<T>>(settings, out, command_line, communicator, rules, std::move(data));

@@ -1,4 +1,4 @@
-"""Files that a user gives to build/bin/train: images, splits and edge lists, and their names in a case."""
+"""Tests user-supplied images, splits and edge lists, and how they are named in a case string."""
 
 import os
 import re
@@ -20,7 +20,7 @@ def arrays(part, count):
 
 
 def write(path, **changes):
-    """A small data set; `changes` replace a dataset or, with None, leave it out."""
+    """Writes a small dataset. `changes` replace HDF5 datasets, or omit them if None."""
     contents = {**arrays("train", 24), **arrays("test", 8),
                 **{re.sub("(train|test)_", r"\1/", name): value for name, value in changes.items()}}
     with h5py.File(path, "w") as file:
@@ -45,8 +45,8 @@ class FilesTest(TrainTest):
         return done.stdout
 
 
-class OwnImages(FilesTest):
-    def test_what_the_readme_writes_can_be_trained(self):
+class UserImages(FilesTest):
+    def test_the_documented_example_trains(self):
         lines = re.search(r"```python\n(.*?)```", (ROOT / "partitions/README.md").read_text(), re.DOTALL)[1]
         train, test = arrays("train", 24), arrays("test", 8)
         names = {"images": train["train/images"], "labels": train["train/labels"], "test_images": test["test/images"],
@@ -65,7 +65,7 @@ class OwnImages(FilesTest):
                 self.assertNotIn(str(self.folder), str([dict(file[group].attrs) for group in ("config", "topology")]))
             result.unlink()
 
-    def test_what_is_malformed_is_named(self):
+    def test_errors_name_the_malformed_part(self):
         path = self.folder / "x.h5"
         options = small(**OWN, dataset=f"file:{path}")
         good = arrays("train", 24)
@@ -98,7 +98,7 @@ class OwnImages(FilesTest):
         self.assert_refused("x.h5 is not a readable HDF5 file: HDF5: .*truncated", *options)
         path.write_text("no HDF5")
         self.assert_refused("x.h5 is not a readable HDF5 file", *options)
-        with h5py.File(path, "w") as file:  # as a writer that was stopped leaves it
+        with h5py.File(path, "w") as file:  # simulates an interrupted writer
             file.create_dataset("train/images", images.shape, np.uint8, chunks=(5, *SHAPE))[:5] = images[:5]
         self.assert_refused("train/images .* was not written completely", *options)
         self.assert_refused("is not a file", *small(**OWN, dataset=f"file:{self.folder}"))
@@ -164,11 +164,11 @@ class Names(FilesTest):
         self.assert_refused(f"edges.txt does not match 'file:edges.txt@{before}': its CRC-32 is {digits(edges)}",
                             "--case", case, "--data", str(self.folder))
 
-    def test_ranks_with_other_files_are_refused(self):
-        own = "file:/proc/self/stat"  # each process reads another one
+    def test_ranks_with_different_files_are_rejected(self):
+        own = "file:/proc/self/stat"  # differs between processes
         self.assert_refused("rank 1 has different files from rank 0: its case is .*file:stat@", *small(**OWN, dataset=own), ranks=2)
 
-    def test_a_split_of_own_images_fits_them_wherever_they_are(self):
+    def test_a_split_identifies_its_images_by_content_and_not_by_path(self):
         write(self.folder / "birds.h5")
         split = self.folder / "split.h5"
         self.partition("--dataset", f"file:{self.folder}/birds.h5", "--workers", "2", "--out", split)

@@ -35,9 +35,9 @@ def words(options):
     return [word for name, value in options.items() for word in ([f"--{name}", value] if value else [f"--{name}"])]
 
 
-def contents(path, **how):
+def contents(path):
     """Returns the datasets and the attributes of the root group."""
-    with h5py.File(path, "r", **how) as file:
+    with h5py.File(path, "r") as file:
         return {name: item[()] for name, item in file.items() if isinstance(item, h5py.Dataset)}, dict(file.attrs)
 
 
@@ -329,21 +329,23 @@ class Preflight(RunTest):
 class Unsaved(RunTest):
     LONG = {**SMALL, "eval-every": "0.25", "epochs": "100000", "eval-samples": "8"}
 
-    def test_a_disk_that_is_full_at_the_start_is_a_sentence(self):
-        limited = ["sh", "-c", "trap '' XFSZ; ulimit -f 16; exec \"$@\"", "sh", str(TRAIN)]  # no file of more than 8 KB
-        process = self.start(SMALL, 1, self.folder / "full.h5", limited)
-        output, _ = process.communicate(timeout=SECONDS)
-        self.assertRegex(output, r"train: .*full\.running\.h5: it cannot be written: File too large\n")
-        self.assertNotIn("Segmentation", output)
-        self.assertEqual((process.returncode, list(self.folder.iterdir())), (1, []))
+    def test_a_full_disk_at_the_start_or_the_end_gives_one_error(self):
+        for blocks, name, left in ((1, "full.running.txt", []), (24, "full.h5", ["full.running.txt"])):  # blocks of 512 bytes
+            limited = ["sh", "-c", f"trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"", "sh", str(TRAIN)]
+            folder = Path(tempfile.mkdtemp(dir=self.folder))
+            process = self.start(SMALL, 1, folder / "full.h5", limited)
+            output, _ = process.communicate(timeout=SECONDS)
+            self.assertRegex(output, rf"train: cannot write .*{name}: .*File too large\n")
+            self.assertNotIn("Segmentation", output)
+            self.assertEqual((process.returncode, os.listdir(folder)), (1, left))
 
     def test_a_file_that_is_deleted_ends_the_run_at_the_next_evaluation(self):
         process = self.start(self.LONG, 2, self.folder / "deleted.h5")
         while not process.stdout.readline().startswith("epoch"):
             self.assertIsNone(process.poll())
-        (self.folder / "deleted.running.h5").unlink()
+        (self.folder / "deleted.running.txt").unlink()
         output, _ = process.communicate(timeout=SECONDS)
-        self.assertRegex(output, r"train: .*deleted\.running\.h5: it was deleted or replaced")
+        self.assertRegex(output, r"train: .*deleted\.running\.txt was deleted or replaced")
         self.assertNotIn("rank 0:", output)
         self.assertEqual(process.returncode, 1)
 

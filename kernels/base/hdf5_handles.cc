@@ -22,13 +22,6 @@ std::string error_text() {
   return text.empty() ? "HDF5 gives no reason" : "HDF5: " + text;
 }
 
-Handle reader_access() {
-  constexpr unsigned kAttempts = 26;  // pauses of 1, 2, 4 ... 2^25 nanoseconds
-  Handle list = take(H5Pcreate(H5P_FILE_ACCESS), H5Pclose, "an HDF5 property list cannot be made");
-  check(H5Pset_metadata_read_attempts(list, kAttempts), "attempts to read cannot be limited");
-  return list;
-}
-
 Handle open_input(const std::string& path) {
   silence();
   Handle file(H5Fopen(path.c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose);
@@ -50,10 +43,8 @@ Handle text_type() {
 
 void write_text(hid_t object, const std::string& name, const std::string& text) {
   const Handle type = text_type(), space = take(H5Screate(H5S_SCALAR), H5Sclose, "attribute '{}' cannot be described", name);
-  const Handle attribute = H5Aexists(object, name.c_str()) > 0
-                               ? take(H5Aopen(object, name.c_str(), H5P_DEFAULT), H5Aclose, "attribute '{}' cannot be opened", name)
-                               : take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose,
-                                      "attribute '{}' cannot be created", name);
+  const Handle attribute =
+      take(H5Acreate2(object, name.c_str(), type, space, H5P_DEFAULT, H5P_DEFAULT), H5Aclose, "attribute '{}' cannot be created", name);
   const char* const start = text.c_str();
   check(H5Awrite(attribute, type, &start), "attribute '{}' cannot be written", name);
 }

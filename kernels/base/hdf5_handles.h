@@ -26,7 +26,6 @@ class Handle {
   ~Handle() { static_cast<void>(close()); }
 
   bool is_open() const { return id_ >= 0; }
-  void leave_open() { id_ = -1; }
   herr_t close() { return id_ >= 0 ? close_(std::exchange(id_, -1)) : 0; }
   operator hid_t() const { return id_; }
 
@@ -41,17 +40,13 @@ void silence();
 /// The most specific message of the failed call before, e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
-/// File access properties for reading a file that a process writes or that a killed one left: metadata with a wrong checksum
-/// is read again for about 0.1 s (a writer is at it), then the read fails. HDF5's own 100 attempts double their pause each.
-Handle reader_access();
-
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
 
 /// UTF-8 text of any length, which readers such as h5py take for text; they take a fixed length for bytes.
 Handle text_type();
 
-/// Writes `text` as an attribute of a file, group or dataset, over the one of that name if there is one.
+/// Writes `text` as an attribute of a file, group or dataset.
 void write_text(hid_t object, const std::string& name, const std::string& text);
 
 /// A text attribute of any or of a fixed length; nothing if `object` has none of that name.

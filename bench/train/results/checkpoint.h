@@ -1,7 +1,7 @@
-// The whole state of a run in a file, from which it goes on after a kill: on any number of ranks, with the same bits.
+// Checkpoints hold the full state of a run, so that it can resume on any number of ranks with bit-identical results.
 //
-// NAME.step-N.checkpoint stands beside the result NAME.h5: state after N steps. It appears complete or not at all, and the last two are
-// kept, in case a disk damages one. Rank 0 has the file and the others send it their part, array after array, in the order of the workers.
+// NAME.step-N.checkpoint, next to NAME.h5, is the state after N steps. It is written atomically. The last two are kept in case one is
+// damaged. Rank 0 does all I/O. The other ranks send it their parts array by array, in worker order.
 #pragma once
 
 #include <functional>
@@ -14,51 +14,50 @@
 
 namespace skewbench::train {
 
-/// What a case does whose program or data have changed since its checkpoint: nothing, go on from it, begin anew.
+/// Policy for a checkpoint that was written by a different program or with different data.
 enum class IfChanged { refuse, go_on, begin_anew };
 
 struct CheckpointRules {
-  double seconds = 600;  ///< from one to the next; 0: only on request
+  double seconds = 600;  ///< interval between checkpoints; 0 means only on request
   IfChanged if_changed = IfChanged::refuse;
 };
 
-constexpr int kStoppedOnRequest = 42;  ///< exit code after SIGUSR1: the run is not over, start it again
+constexpr int kStoppedOnRequest = 42;  ///< exit code after SIGUSR1: the run is unfinished and can be resumed
 
-/// From now on SIGUSR1 asks for a checkpoint and the end of the process, in place of ending it at once. Before MPI starts.
+/// Makes SIGUSR1 request a checkpoint and a clean exit. Call it before MPI starts.
 void listen_for_requests();
 
-/// What a run has behind it, beside the state that it declares.
+/// The progress of a run, saved in addition to its declared state.
 struct Past {
-  std::vector<EvaluationRow> rows;  ///< ascending steps
-  EvaluationRow costs;              ///< now: step and seconds; nothing is evaluated
-  std::string history;              ///< which ranks on which host came how far
+  std::vector<EvaluationRow> rows;  ///< sorted by step
+  EvaluationRow costs;              ///< the current step and timers; other fields are unused
+  std::string history;              ///< rank count, host and last step of each earlier attempt
 };
 
 class Checkpoints {
  public:
-  /// What must be the same for a run to end as if it had never stopped.
+  /// The inputs that must match for a resumed run to equal an uninterrupted one.
   struct Identity {
     std::string case_string, program;
-    std::function<std::string()> data;  ///< a hash; asked on rank 0, once, when a file is written or read
+    std::function<std::string()> data;  ///< returns a hash; called once, on rank 0, at the first read or write
   };
   Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules, const exchange::Communicator& communicator);
 
-  /// Collective. Reads the latest whole one into `state`, and returns what else it holds and the rows that the run wrote after it; step 0
-  /// where there is none. `recorded`: as in the result's description. Throws on all ranks where it is another case's, or where program or
-  /// data have changed and the rules do not allow it.
-  Past read(const StateTable& state, const TextPairs& recorded);
+  /// Collective. Loads the latest intact checkpoint into `state`. Returns its progress, including rows written after it, or step 0 if
+  /// there is none. Throws on all ranks if it belongs to another case, or if the rules reject a changed program or changed data.
+  Past read(const StateTable& state);
 
-  /// Collective. Writes one and removes the last but two. On a full disk returns why it could not; those before stay.
+  /// Collective. Writes a checkpoint and keeps the last two. On failure, returns the reason and keeps the earlier ones.
   std::string write(const StateTable& state, Past past);
 
-  /// On rank 0: the result is complete, or the run has begun anew.
+  /// Call on rank 0 when the result is complete or the run starts from scratch.
   void remove_all();
 
   enum class Demand { none, write, write_and_stop };
-  /// Collective, after each step: what all ranks are to do now. They ask each other about once a second.
+  /// Collective; call after each step. Returns the same action on all ranks. Communicates about once a second.
   Demand demand(int64_t step);
 
-  const std::vector<std::string>& warnings() const { return warnings_; }  ///< of read(), on rank 0
+  const std::vector<std::string>& warnings() const { return warnings_; }  ///< from read(), on rank 0
 
  private:
   struct Found {
@@ -66,17 +65,17 @@ class Checkpoints {
     std::string path;
   };
   std::vector<Found> find() const;
-  std::string choose();
+  std::string latest_intact();
   const std::string& hash_of_data();
 
   const std::string out_;
   const Identity identity_;
   const CheckpointRules rules_;
-  const exchange::Communicator communicator_;  // its own: a run's messages may be under way
-  std::string data_;                           // its hash, once it was asked for
+  const exchange::Communicator communicator_;  // a duplicate, because the run may have messages in flight
+  std::string data_;                           // cached hash
   std::vector<std::string> warnings_;
-  double written_, asked_;  // seconds of MPI_Wtime
-  int64_t asked_step_ = 0, next_ = 0;
+  double written_, polled_;  // MPI_Wtime of the last write and the last poll
+  int64_t polled_step_ = 0, next_ = 0;
 };
 
 }  // namespace skewbench::train

@@ -1,4 +1,4 @@
-// Checkpoints: every algorithm ends with the same bits from one as if it had never stopped, and what is wrong with a file is said.
+// Tests that every algorithm resumes bit for bit, and that unusable checkpoints are reported.
 // ranks: 1 2 3
 #include "bench/train/results/checkpoint.h"
 
@@ -23,7 +23,7 @@ namespace {
 namespace fs = std::filesystem;
 using test_arrays::refusal;
 
-constexpr int kWorkers = 7;  // a multiple of no number of ranks but one
+constexpr int kWorkers = 7;  // divides unevenly among 2 or 3 ranks
 const Checkpoints::Identity kIdentity{"a case", "a program", [] { return std::string("some data"); }};
 
 Past past_at(int64_t step) {
@@ -32,7 +32,7 @@ Past past_at(int64_t step) {
   return past;
 }
 
-/// A folder that rank 0 makes and removes, and all ranks know.
+/// Provides a folder shared by all ranks. Rank 0 creates and removes it.
 class CheckpointTest : public testing::Test {
  protected:
   void SetUp() override {
@@ -57,8 +57,8 @@ class CheckpointTest : public testing::Test {
   fs::path folder_;
 };
 
-/// Five steps on `from`, four more there and on `to`, which takes over by a file. The same bits, though their numbers of ranks differ.
-TEST_F(CheckpointTest, EveryAlgorithmGoesOnToTheSameBitsOnAnotherNumberOfRanks) {
+/// Runs five steps on `from`, restores its checkpoint on `to`, and compares the two after four more steps.
+TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
   for (const AlgorithmEntry& entry : algorithm_table()) {
     std::vector<Tried> cases = cases_to_try(entry);
     cases.push_back({entry.name, "/stream=uniform:8:40"});
@@ -75,7 +75,7 @@ TEST_F(CheckpointTest, EveryAlgorithmGoesOnToTheSameBitsOnAnotherNumberOfRanks) 
           EXPECT_EQ(checkpoints(*from).write(first.context().state(), past_at(5)), "");
         }
         wait();
-        EXPECT_EQ(checkpoints(*to).read(second.context().state(), {}).costs.step, 5);
+        EXPECT_EQ(checkpoints(*to).read(second.context().state()).costs.step, 5);
         for (int step = 5; step < 9; ++step) first.step(step / 4.0), second.step(step / 4.0);
 
         auto &one = first.context(), &other = second.context();
@@ -91,7 +91,7 @@ TEST_F(CheckpointTest, EveryAlgorithmGoesOnToTheSameBitsOnAnotherNumberOfRanks) 
   }
 }
 
-/// A small state whose numbers tell the step and the worker.
+/// A small state whose values encode the step and the worker.
 struct SmallState {
   explicit SmallState(const exchange::Communicator& communicator)
       : placement(kWorkers, communicator.size(), communicator.rank()), state(placement.first(), placement.last()) {
@@ -109,7 +109,7 @@ struct SmallState {
   int array;
 };
 
-TEST_F(CheckpointTest, ADamagedOneIsSaidAndTheOneBeforeTaken) {
+TEST_F(CheckpointTest, WarnsAboutDamageAndFallsBackToThePreviousCheckpoint) {
   SmallState state(world_);
   Checkpoints writer = checkpoints(world_);
   const auto write = [&](int64_t step) {
@@ -120,7 +120,7 @@ TEST_F(CheckpointTest, ADamagedOneIsSaidAndTheOneBeforeTaken) {
     wait();
     state.set(-1);
     Checkpoints reader = checkpoints(world_);
-    EXPECT_EQ(reader.read(state.state, {}).costs.step, step);
+    EXPECT_EQ(reader.read(state.state).costs.step, step);
     state.expect(step == 0 ? -1.0 : static_cast<double>(step));
     EXPECT_EQ(reader.warnings().size(), world_.rank() == 0 ? warnings : 0);
     for (const std::string& warning : reader.warnings()) EXPECT_NE(warning.find("is damaged"), std::string::npos) << warning;
@@ -149,29 +149,29 @@ TEST_F(CheckpointTest, ADamagedOneIsSaidAndTheOneBeforeTaken) {
   expect_read(0, 2);
 }
 
-TEST_F(CheckpointTest, AnotherCaseAndChangedProgramOrDataAreRefusedUnlessTold) {
+TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   SmallState state(world_);
   state.set(3);
   EXPECT_EQ(checkpoints(world_).write(state.state, past_at(3)), "");
   const auto why = [&](Checkpoints::Identity identity, IfChanged if_changed = IfChanged::refuse) {
-    return refusal([&] { checkpoints(world_, identity, if_changed).read(state.state, {}); });
+    return refusal([&] { checkpoints(world_, identity, if_changed).read(state.state); });
   };
   const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program, [] { return std::string("other data"); }};
   const Checkpoints::Identity other_program{kIdentity.case_string, "another", kIdentity.data},
       other_case{"b", kIdentity.program, kIdentity.data};
-  EXPECT_NE(why(other_case).find("is of the case a case, not of b; move it away"), std::string::npos) << why(other_case);
-  EXPECT_NE(why(other_case, IfChanged::go_on), "") << "no option takes another case's state";
+  EXPECT_NE(why(other_case).find("belongs to case a case, not b; move it away"), std::string::npos) << why(other_case);
+  EXPECT_NE(why(other_case, IfChanged::go_on), "") << "no option accepts another case's state";
   EXPECT_NE(why(other_data).find("the data have changed since"), std::string::npos) << why(other_data);
   EXPECT_NE(why(other_program).find("the program has changed since"), std::string::npos) << why(other_program);
   state.set(-1);
-  const Past past = checkpoints(world_, other_data, IfChanged::go_on).read(state.state, {});
+  const Past past = checkpoints(world_, other_data, IfChanged::go_on).read(state.state);
   EXPECT_EQ(past.costs.step, 3);
   EXPECT_NE(past.history.find("the data have changed"), std::string::npos) << past.history;
   state.expect(3);
-  EXPECT_EQ(checkpoints(world_, other_program, IfChanged::begin_anew).read(state.state, {}).costs.step, 0);
+  EXPECT_EQ(checkpoints(world_, other_program, IfChanged::begin_anew).read(state.state).costs.step, 0);
 }
 
-TEST_F(CheckpointTest, AFullDiskCostsTheCheckpointAlone) {
+TEST_F(CheckpointTest, AFullDiskKeepsEarlierCheckpoints) {
   SmallState state(world_);
   state.set(1);
   Checkpoints writer = checkpoints(world_);
@@ -185,8 +185,8 @@ TEST_F(CheckpointTest, AFullDiskCostsTheCheckpointAlone) {
   setrlimit(RLIMIT_FSIZE, &before);
   signal(SIGXFSZ, handler);
   wait();
-  EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 1) << "something is left of the second";
-  EXPECT_EQ(checkpoints(world_).read(state.state, {}).costs.step, 1);
+  EXPECT_EQ(std::distance(fs::directory_iterator(folder_), {}), 1) << "the failed checkpoint left a file behind";
+  EXPECT_EQ(checkpoints(world_).read(state.state).costs.step, 1);
 }
 
 TEST_F(CheckpointTest, ARequestToOneRankStopsAll) {

@@ -12,7 +12,7 @@ namespace skewbench::train {
 
 namespace {
 
-/// Open MPI gives every rank a terminal of its own, whatever mpirun's output is: then the launcher's output decides.
+/// Open MPI gives every rank a pseudo-terminal even if mpirun is redirected, so check the launcher's output too.
 bool shows_on_terminal(std::FILE* out) {
   if (isatty(fileno(out)) != 1) return false;
   if (!std::getenv("OMPI_COMM_WORLD_RANK")) return true;
@@ -55,7 +55,7 @@ void Progress::evaluation(const EvaluationRow& row) {
   clear();
   const auto spread = [](const std::vector<double>& values) {
     const auto [low, high] = std::minmax_element(values.begin(), values.end());
-    double above = 0;  // summed from the lowest, so that equal values have exactly their value as mean
+    double above = 0;  // offsets from the minimum keep the mean of equal values exact
     for (const double value : values) above += value - *low;
     return std::array{*low + above / static_cast<double>(values.size()), *low, *high};
   };

@@ -1,4 +1,4 @@
-// What a person sees while a run goes on: a line that updates itself on a terminal, plain lines in a log.
+// Progress output: a self-updating line on a terminal, plain lines in a log.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,10 @@ namespace skewbench::train {
 
 class Progress {
  public:
-  /// Writes to `out` only if `is_active` (rank 0). The self-updating line appears where `out` is a terminal.
+  /// Writes to `out` only if `is_active` (rank 0). The self-updating line appears if `out` is a terminal.
   Progress(std::FILE* out, bool is_active, int64_t steps, double epochs);
 
-  void headline(const std::string& text);     ///< a line of its own
+  void headline(const std::string& text);     ///< prints a permanent line
   void step(int64_t step, double seconds);    ///< at most five updates a second
   void evaluation(const EvaluationRow& row);  ///< one line with loss, accuracy [min max], average, consensus, time, samples/s
 

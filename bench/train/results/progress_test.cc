@@ -27,7 +27,7 @@ EvaluationRow example_row() {
   return row;
 }
 
-/// What `use` writes to a file that is no terminal.
+/// Returns the output of `use` to a regular file.
 template <class Use>
 std::string logged(bool is_active, Use use) {
   std::FILE* file = std::tmpfile();
@@ -40,12 +40,12 @@ std::string logged(bool is_active, Use use) {
   return text;
 }
 
-/// What `use` writes to a terminal.
+/// Returns the output of `use` to a terminal.
 template <class Use>
 std::string shown(int64_t steps, double epochs, Use use) {
   const int master = posix_openpt(O_RDWR | O_NOCTTY);
   if (master < 0 || grantpt(master) != 0 || unlockpt(master) != 0) return "no pseudo-terminal";
-  unsetenv("OMPI_COMM_WORLD_RANK");  // a launcher's own output would decide instead
+  unsetenv("OMPI_COMM_WORLD_RANK");  // otherwise the parent's output is checked
   std::FILE* terminal = fdopen(open(ptsname(master), O_RDWR | O_NOCTTY), "w");
   Progress progress(terminal, true, steps, epochs);
   use(progress);
@@ -82,7 +82,7 @@ TEST(Progress, WithoutClassesTheLineHasTheLossOfTheAverage) {
             "epoch 1.50  loss 0.5 [0.25 0.75]  average 0.4  consensus 0.12  12.3 s\n");
 }
 
-TEST(Progress, ALossThatIsNotFiniteShows) {
+TEST(Progress, ShowsANonFiniteLoss) {
   EvaluationRow row = example_row();
   row.loss = {0.5, kNan, 0.25};
   const std::string line = logged(true, [&](Progress& progress) { progress.evaluation(row); });
@@ -124,7 +124,7 @@ TEST(Progress, OnATerminalOneLineUpdatesItselfWithAnEta) {
             "\r\033[Kepoch 1.50  loss 0.5 [0.25 0.75]  accuracy 85.0 % [80.1 89.9]  average 91.2 %  consensus 0.12  12.3 s\r\nend\r\n");
 }
 
-TEST(Progress, TheLineStaysWithin80Columns) {  // a longer one would wrap, and the carriage return leave its first part
+TEST(Progress, TheLineStaysWithin80Columns) {  // a carriage return cannot erase a wrapped line
   const std::string text = shown(12'345'678, 1000.5, [](Progress& progress) { progress.step(1'234'567, 12'345'678); });
   if (text == "no pseudo-terminal") GTEST_SKIP() << text;
   const std::string line = text.substr(text.find("epoch"));

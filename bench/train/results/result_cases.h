@@ -1,4 +1,4 @@
-// An example of a result file, its reader, and a process to kill: shared by the tests of result files.
+// Shared by the result file tests: an example run, readers, and a child process to kill.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/results/result_file.h"
+#include "bench/train/results/result_formats.h"
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/test_arrays.h"
 
@@ -30,7 +30,7 @@ inline RunDescription example_run(bool has_trajectory = false) {
   RunDescription run;
   run.case_string = "train:fashion_mnist/lenet/group/ring/n3/iid/d_psgd/seed1";
   run.config = {{"lr", "0.05"}, {"data", ""}};
-  run.environment = {{"git_revision", "unknown"}};
+  run.environment = {{"build", "1234"}, {"warning", "two\n\nlines"}};
   run.topology = {{"name", "ring"}};
   run.model = {{"parameters", "79510"}};
   run.edges = {{0, 0, 0, 1}, {0, 0, 1, 2}, {0, 0, 2, 0}};
@@ -45,7 +45,7 @@ inline RunDescription example_run(bool has_trajectory = false) {
   return run;
 }
 
-// Every dataset of the root and what row r of it holds: all numbers of a row and of the file differ.
+// The expected contents of row r, by dataset. All values are distinct.
 inline std::vector<std::pair<std::string, std::vector<double>>> expected_row(int r) {
   const double x = 100.0 * r;
   return {{"epoch", {x + 1}},
@@ -100,23 +100,14 @@ inline EvaluationRow make_row(int r) {
   return row;
 }
 
-inline std::vector<double> make_vectors(int step) {
-  std::vector<double> vectors(kWorkers * kLength);
-  for (std::size_t i = 0; i < vectors.size(); ++i) vectors[i] = 1000.0 * step + double(i);
-  return vectors;
-}
-
 struct Array {
   std::vector<hsize_t> dims;
   std::vector<double> values;
 };
 
-class Opened {
+class Hdf5Reader {
  public:
-  explicit Opened(const fs::path& path, unsigned flags = H5F_ACC_RDONLY) {
-    hdf5::silence();
-    file_ = hdf5::take(H5Fopen(path.c_str(), flags, hdf5::reader_access()), H5Fclose, "{} cannot be opened", path.string());
-  }
+  explicit Hdf5Reader(const fs::path& path) : file_(hdf5::open_input(path)) {}
   Array read(const std::string& name) const {
     const Handle set = hdf5::take(H5Dopen2(file_, name.c_str(), H5P_DEFAULT), H5Dclose, "{} cannot be opened", name);
     const Handle space = hdf5::take(H5Dget_space(set), H5Sclose, "{} cannot be read", name);
@@ -137,38 +128,27 @@ class Opened {
   Handle file_;
 };
 
-// Checks every row that all datasets have, as a reader cuts them, and returns how many.
-inline int rows_checked(const Opened& file) {
-  std::vector<Array> arrays;
-  hsize_t rows = ~hsize_t{0};
-  for (const auto& [name, cells] : expected_row(0)) {
-    arrays.push_back(file.read(name));
-    rows = std::min(rows, arrays.back().dims[0]);
-    EXPECT_EQ(arrays.back().values.size(), arrays.back().dims[0] * cells.size()) << name;
-  }
-  for (int r = 0; r < static_cast<int>(rows); ++r) {
-    std::size_t i = 0;
-    for (const auto& [name, cells] : expected_row(r)) {
-      const auto begin = arrays[i++].values.begin() + r * std::ssize(cells);
-      EXPECT_EQ(std::vector<double>(begin, begin + std::ssize(cells)), cells) << name << ", row " << r;
-    }
-  }
-  return static_cast<int>(rows);
+// Checks the rows of a text file against make_row() and returns their number.
+inline int check_text_rows(const fs::path& path) {
+  using namespace result_formats;
+  const auto rows = read_rows(path, "1234").value();
+  int count = 0;
+  for (const EvaluationRow& row : rows) EXPECT_EQ(format_row(row), format_row(make_row(count++)));
+  return count;
 }
 
-inline void check_trajectory(const Opened& file, int at_least) {
-  const Array array = file.read("trajectory");
-  ASSERT_EQ(array.dims.size(), 3u);
-  EXPECT_EQ(array.dims[1], hsize_t(kWorkers));
-  EXPECT_EQ(array.dims[2], hsize_t(kLength));
-  ASSERT_GE(static_cast<int>(array.dims[0]), at_least);
-  for (int step = 0; step < at_least; ++step) {
-    const auto begin = array.values.begin() + step * kWorkers * kLength;
-    ASSERT_EQ(std::vector<double>(begin, begin + kWorkers * kLength), make_vectors(step)) << "step " << step;
-  }
+// Checks the rows of an HDF5 file against expected_row() and returns their number.
+inline int check_hdf5_rows(const fs::path& path) {
+  const Hdf5Reader file(path);
+  const auto rows = static_cast<int>(file.read("step").dims[0]);
+  std::map<std::string, std::vector<double>> expected;
+  for (int r = 0; r < rows; ++r)
+    for (const auto& [name, values] : expected_row(r)) expected[name].insert(expected[name].end(), values.begin(), values.end());
+  for (const auto& [name, values] : expected) EXPECT_EQ(file.read(name).values, values) << name;
+  return rows;
 }
 
-// A child process that runs `action(report)`; report(k) tells the parent that k rows are finished.
+// A child process that runs `action(report)`. report(k) notifies the parent that k rows are written.
 class Child {
  public:
   template <class Action>
@@ -236,7 +216,7 @@ inline std::string bytes_of(const fs::path& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-// A test with a folder of its own.
+// Provides a temporary folder.
 class ResultFileTest : public ::testing::Test {
  protected:
   void SetUp() override {

@@ -1,22 +1,27 @@
-// A training run's result file, written row by row so that a kill at any moment leaves every finished row readable.
-//
-// Content, names and locks: results/schema.md. HDF5 in single-writer-multiple-reader mode (SWMR), by one process: rank 0.
+// The result of a training run, written by rank 0. Rows go to NAME.running.txt, which survives a kill and also serves as the lock.
+// NAME.h5 is written once, at the end. See results/schema.md and results/unfinished_runs.md.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <cstdio>
+#include <map>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
+
+#include "bench/train/results/result_lock.h"
 
 namespace skewbench::train {
 
 using TextPairs = std::vector<std::pair<std::string, std::string>>;
+using Attributes = std::map<std::string, std::string>;  ///< keyed by HDF5 path, such as "case" or "config/lr"
+using File = std::unique_ptr<std::FILE, int (*)(std::FILE*)>;
 
-/// What is known before the first step and does not change. n workers, m evaluated ones, R ranks, K classes.
+/// The constant part of a result, for n workers, m evaluated workers, R ranks and K classes.
 struct RunDescription {
   std::string case_string;
   TextPairs config, environment, topology, model;     ///< become groups of string attributes
@@ -26,11 +31,11 @@ struct RunDescription {
   std::vector<int32_t> evaluated_workers;             ///< [m]
   int workers = 0, ranks = 0;
   int64_t vector_length = 0;  ///< d, elements of a worker's vector
-  TextPairs recorded;         ///< names of more numbers in each row, and what they are
+  TextPairs recorded;         ///< name and description of each additional per-worker column
   bool trajectory = false;    ///< whether append_trajectory() will be called
 };
 
-/// One evaluation: the numbers of one row, as results/schema.md defines them.
+/// One evaluation. results/schema.md defines the fields.
 struct EvaluationRow {
   double epoch = 0;
   int64_t step = 0, samples = 0;
@@ -50,44 +55,32 @@ struct EdgeRow {
   int64_t from = 0, to = 0, payload = 0, wire = 0;
 };
 
-/// Why a run cannot write its result to `path` now, in one sentence, or "" if it can: not named *.h5 or named like an
-/// unfinished file, no such folder, folder not writable, a result there already, a running file of a process that lives, or one
-/// that is no result file. Changes nothing: for asking before the expensive set-up.
-std::string why_result_cannot_start(const std::string& path);
-
-/// The whole rows of an unfinished result, if it can be read and its driver was built from these sources (`build`).
-/// `recorded`: as in its description.
-std::optional<std::vector<EvaluationRow>> read_rows(const std::string& path, const std::string& build, const TextPairs& recorded);
-
 class ResultFile {
  public:
-  /// Creates `NAME.running.h5` for `path` = `NAME.h5`, status `running`, with the rows of a run that is continued. Throws the sentence of
-  /// why_result_cannot_start(). It takes the place of a dead process's file; what that has and `rows` have not stays as
-  /// `NAME.interrupted-N.h5`, with the first free N.
-  /// The file appears under its name at once and complete: a kill during this call leaves at most a hidden `.*.partial`,
-  /// which the next run in that folder removes.
+  /// Atomically creates NAME.running.txt for `path` = NAME.h5, with the `rows` of a resumed run. Throws as require_startable() does.
+  /// The file of a dead process is replaced if `rows` covers it, and is moved aside otherwise.
   ResultFile(const std::string& path, const RunDescription& description, const std::vector<EvaluationRow>& rows = {});
 
-  /// Closes. Without finish(), `NAME.running.h5` stays with the rows it has.
-  ~ResultFile();
-  ResultFile(const ResultFile&) = delete;
-  ResultFile& operator=(const ResultFile&) = delete;
-
-  /// Makes every dataset one row longer and flushes; trajectory rows appended before are flushed with it. Refuses a row
-  /// whose arrays have other lengths than the description says, and writes nothing of it; throws if the file was deleted.
+  /// Appends one line and flushes it. Throws without writing if the row has the wrong shape or the file was deleted.
   void append(const EvaluationRow& row);
 
-  /// Appends the vectors of all workers after one step: [n, d], one after the other. On disk with the next append().
+  /// Appends the vectors of all workers after one step, [n, d]. They appear only in NAME.h5.
   void append_trajectory(std::span<const double> vectors);
 
-  /// Writes edge_bytes, verdict (PASSED, DIVERGED), reason and status `complete`, closes, waits for
-  /// the disk and renames to `NAME.h5`. Refuses if that has come to exist; the file then keeps its running name.
-  /// Nothing can be appended afterwards. A `warning` is added to that of the group `environment`.
+  /// Writes NAME.h5 atomically and removes the text file. Throws, and keeps the text file, if NAME.h5 exists or cannot be written.
+  /// `verdict` is PASSED or DIVERGED. `warning` is appended to the attribute environment/warning.
   void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning = "");
 
  private:
-  class Writer;
-  std::unique_ptr<Writer> writer_;
+  void require_lock() const;
+
+  ResultPaths paths_;
+  RunDescription run_;
+  Attributes attributes_;
+  std::vector<EvaluationRow> rows_;
+  File text_{nullptr, std::fclose};
+  File trajectory_{nullptr, std::fclose};  // an unlinked scratch file, because a trajectory may not fit in memory
+  std::jthread heartbeat_;
 };
 
 }  // namespace skewbench::train

@@ -1,33 +1,29 @@
-// Names and locks of result files (results/schema.md): which file a run may write, and how one takes its final name.
+// File names and locking of results (results/unfinished_runs.md).
 #pragma once
 
 #include <filesystem>
 #include <string>
 
-#include "kernels/base/hdf5_handles.h"
-
 namespace skewbench::train {
 
 /// The files of the result `NAME.h5`.
 struct ResultPaths {
-  explicit ResultPaths(const std::string& path);  ///< refuses what is not named *.h5, or named like an unfinished file
+  explicit ResultPaths(const std::string& path);  ///< rejects names other than *.h5, and reserved names
 
   std::filesystem::path folder;
   std::string name;      ///< without ".h5"
   std::string complete;  ///< FOLDER/NAME.h5
-  std::string running;   ///< FOLDER/NAME.running.h5
+  std::string running;   ///< FOLDER/NAME.running.txt
 };
 
-/// Throws the sentence of why_result_cannot_start() if there is one.
+/// Throws if the folder is missing or read-only, the result exists, or the text file is foreign or belongs to a live process.
+/// Has no side effects, so it can be called before the expensive set-up.
 void require_startable(const ResultPaths& paths);
 
-/// Moves the running file of a dead process, if there is one, to FOLDER/NAME.interrupted-N.h5, N = 1, 2, ... the first free.
+/// Renames the text file of a dead process, if any, to FOLDER/NAME.interrupted-N.txt with the first free N >= 1.
 void move_interrupted_aside(const ResultPaths& paths);
 
-/// A result file that a process writes or that a killed one left; not open if it is none or was cut off.
-hdf5::Handle open_unfinished(const std::string& path);
-
-/// The batch job that this process belongs to, and how often the scheduler has started it anew: `4711 restart 2`. Empty outside of jobs.
+/// Returns the Slurm job id and restart count, such as "4711 restart 2". Empty outside a job.
 std::string job_name();
 
 }  // namespace skewbench::train
