@@ -12,8 +12,8 @@ from analysis import claims, layout, papers, published, result_table, sweep_case
 
 class PublishedFilesTest(unittest.TestCase):
     def test_row_counts_are_those_of_the_readme(self):
-        readme = (published.PUBLISHED / "README.md").read_text(encoding="utf-8")
-        stated = {name: int(count) for name, count in re.findall(r"^\| (\w+\.csv) \| (\d+) \|", readme, re.MULTILINE)}
+        readme = (published.PUBLISHED / "files.md").read_text(encoding="utf-8")
+        stated = {name: int(count) for name, count in re.findall(r"^- `(\w+\.csv)` \((\d+) row", readme, re.MULTILINE)}
         counted = {path.name: len(published.read_csv(path)) for path in published.PUBLISHED.glob("*.csv")}
         self.assertEqual(counted, stated)
         self.assertEqual(sum(counted.values()), 1899)

@@ -132,7 +132,7 @@ double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes
   return least;
 }
 
-/// Collective. Returns the attributes of the result file (results/schema.md). Latency and bandwidth are NaN with a single rank.
+/// Collective. Returns the attributes of the result file (results/comm_schema.md). Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
                           const std::string& argv) {
   double latency = std::numeric_limits<double>::quiet_NaN(), bandwidth = latency;

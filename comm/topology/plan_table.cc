@@ -18,7 +18,7 @@ namespace {
 
 using hdf5::Handle;
 
-/// A comm_bench result file (results/schema.md).
+/// A comm_bench result file (results/comm_schema.md).
 class BenchFile {
  public:
   explicit BenchFile(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}

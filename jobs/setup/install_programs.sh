@@ -36,7 +36,7 @@ done
 
 mkdir -p "$staged"/build/{bin,share/datasets}
 tar -c --exclude=__pycache__ --exclude='*_test.py' LICENSE README.md analysis jobs partitions/*.{py,md} bench/kernels/shapes \
-  kernels/base/version.h results/{campaign,published,summaries,schema.md} | tar -x --no-same-owner -C "$staged"
+  kernels/base/version.h results/{campaign,published,summaries,*.md} | tar -x --no-same-owner -C "$staged"
 cp "${@/#/$build/bin/}" "$staged/build/bin"
 [ ! -d "$build/share/datasets" ] || cp -RL "$build/share/datasets" "$staged/build/share"
 tar -c -C "$build" --exclude={__pycache__,'nvidia*','clang_format*','reframe*'} venv | tar -x --no-same-owner -C "$staged/build"

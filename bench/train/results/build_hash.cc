@@ -14,7 +14,7 @@ namespace skewbench::train {
 
 std::string build_hash(const std::string& algorithm, const std::string& model, const char* sources) {
   const ChosenAlgorithm chosen = find_algorithm(algorithm);
-  std::set<std::string> left_out;  // one more algorithm leaves results of the others as they are
+  std::set<std::string> left_out;  // adding an algorithm must not invalidate the results of the others
   for (const AlgorithmEntry& other : algorithm_table())
     if (&other != &chosen.entry && &other != chosen.below) left_out.insert("bench/train/algorithms/" + other.name + ".cc");
   for (const Named& other : list_models())  // a variant such as lenet5_unpadded shares the file of its model

@@ -17,7 +17,7 @@ TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   EXPECT_TRUE(is_same_after("bench/train/algorithms/relaysgd.cc", "d_psgd"));
   EXPECT_FALSE(is_same_after("bench/train/algorithms/relaysgd.cc", "relaysgd"));
   EXPECT_TRUE(is_same_after("bench/train/algorithms/gaia.cc", "skewscout:over=fedavg"));
-  EXPECT_FALSE(is_same_after("bench/train/algorithms/gaia.cc", "skewscout")) << "its steps are gaia's";
+  EXPECT_FALSE(is_same_after("bench/train/algorithms/gaia.cc", "skewscout")) << "skewscout runs on top of gaia";
   EXPECT_FALSE(is_same_after("bench/train/models/lenet.cc", "d_psgd"));
   EXPECT_FALSE(is_same_after("kernels/mix/mix.h", "d_psgd"));
   EXPECT_NE(std::string(driver_sources).find("  bench/train/algorithms/d_psgd.cc\n"), std::string::npos);
