@@ -161,7 +161,7 @@ class Stopping(InARepository):
         for number, code in ((signal.SIGKILL, -9), (signal.SIGINT, 130), (signal.SIGTERM, 143)):
             process = self.start()
             wait_for(lambda: latest() > step)
-            self.assertEqual(f"goes on after step {step} " in self.log(), step > 0)
+            self.assertEqual(f"resuming after step {step} " in self.log(), step > 0)
             rank, = (pid for pid, (name, parent, _) in launch.processes().items() if (name, parent) == ("train", process.pid))
             if not step:
                 self.assertIn(f"already running in this clone (process {process.pid}", self.campaign(code=1))

@@ -127,7 +127,7 @@ class SlurmCluster(unittest.TestCase):
 
         self.assertEqual({seed: len(self.starts(seed)) for seed in range(1, 6)}, {1: 2, 2: 2, 3: 1, 4: 1, 5: 1})
         self.assertIn("\npreflight: 2 ranks on 2 hosts, ", self.log(1))
-        self.assertIn("\ngoes on after step ", self.log(1))
+        self.assertIn("\nresuming after step ", self.log(1))
         self.assertIn("; 2 ranks of 2 threads", self.log(1))
         self.assertNotEqual(self.starts(1)[1], drained)
         self.assertEqual(len(self.bits("local")), 5)

@@ -126,7 +126,7 @@ class TypedCaseRunner : public CaseRunner {
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
     evaluations_ = evaluation_steps(steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
-    if (past_.costs.step > 0) progress_->headline(fmt::format("goes on after step {} (so far: {})", past_.costs.step, past_.history));
+    if (past_.costs.step > 0) progress_->headline(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
     step_ = past_.costs.step;
     if (step_ == 0) record(0, /*full=*/false);
@@ -209,9 +209,8 @@ class TypedCaseRunner : public CaseRunner {
     if (!error.empty() && is_end) throw AgreedError(fmt::format("no checkpoint could be written after step {}: {}", step, error));
     if (!error.empty()) progress_->headline(fmt::format("WARNING: no checkpoint was written after step {}: {}", step, error));
     else if (is_end)
-      progress_->headline(
-          fmt::format("stopped on request after step {}, with a checkpoint within {:.2g} s; the same command goes on from there", step,
-                      MPI_Wtime() - start));
+      progress_->headline(fmt::format("stopped on request after step {}, with a checkpoint within {:.2g} s; repeat the command to resume",
+                                      step, MPI_Wtime() - start));
     return is_end;
   }
 

@@ -128,7 +128,7 @@ class WholeRuns(RunTest):
                 next(line for line in process.stdout if line.startswith("epoch 2."))
                 process.send_signal(signal.SIGUSR1)
                 process.communicate(timeout=SECONDS)
-                self.assertIn("goes on after step", self.run_train(options, 3, out))
+                self.assertIn("resuming after step", self.run_train(options, 3, out))
                 got, want = read(out), read(self.result(1, *options.items()))
                 self.assert_same_bits(got, want)
                 np.testing.assert_array_equal(got.get("accuracy_after_gossip"), want.get("accuracy_after_gossip"))

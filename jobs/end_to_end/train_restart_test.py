@@ -85,7 +85,7 @@ class Restart(RunTest):
         self.assertEqual((texts["status"], texts["verdict"]), ("complete", "PASSED"))
         self.assert_same_bits(arrays, self.want)
         self.assertEqual(sorted(path.name for path in self.out.parent.iterdir()), sorted(["run.h5", *left]))
-        place = re.search(r"^goes on after step [1-9]\d*", output, re.MULTILINE)
+        place = re.search(r"^resuming after step [1-9]\d*", output, re.MULTILINE)
         self.assertEqual(place is None, bool(left), output)
         message = message.replace(f"{self.out.parent}/", "").replace(str(self.out.parent), "FOLDER")
         outcomes.append((fault, re.sub(r"(step|within) [\d.]+", r"\1 N", message), "resumes after step N" if place else "starts again"))
@@ -151,7 +151,7 @@ class Restart(RunTest):
         rare = {"epochs": "500", "eval-every": "500"}
         self.want, _ = contents(self.result(1, *{**CASE, **rare}.items()))
         self.stop({**ON_REQUEST, **rare}, lines=1)
-        process = self.begin({**OFTEN, **rare}, 1, "goes on", IGNORING_XFSZ)
+        process = self.begin({**OFTEN, **rare}, 1, "resuming", IGNORING_XFSZ)
         self.limit_files(process, 100_000)  # enough for the result, but not for a checkpoint of 497 KB
         while not (line := process.stdout.readline()).startswith("WARNING"):
             self.assertTrue(line, "it ended without a warning")
@@ -191,7 +191,7 @@ class Restart(RunTest):
             newer.write_bytes(content)
             output = self.restart(f"A checkpoint is {damage}", "the previous one is used")
             self.assertRegex(output, rf"(?m)^WARNING: {re.escape(str(newer))} is damaged \(its checksum is .*\) and was skipped$")
-            self.assertIn(f"goes on after step {step} ", output)
+            self.assertIn(f"resuming after step {step} ", output)
             self.out.unlink()
 
     def test_a_checkpoint_of_another_case(self):
