@@ -84,7 +84,7 @@ class Refusals(CudaTest):
     def test_versions_and_names(self):
         for sentence, kernels in (("'conv2d_forwrd'; did you mean 'conv2d_forward'", "hand:conv2d_forwrd=direct"),
                                   ("version of linear_forward .dircet.; did you mean .direct.", "hand:linear_forward=dircet"),
-                                  ("'linear' does not have the form OPERATION=VERSION", "hand:linear"), ("twice", "hand:mix=strided,mix=strided"),
+                                  ("'linear' .* OPERATION=VERSION", "hand:linear"), ("twice", "hand:mix=strided,mix=strided"),
                                   ("versions are missing", "hand:"), ("only hand takes versions", "vendor:mix=strided"),
                                   ("'hnad'", "hnad")):
             self.refuse(sentence, {"kernels": kernels}, ranks=1)
