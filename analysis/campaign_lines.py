@@ -197,14 +197,14 @@ def cases(path=PATH, train=None):
 
 
 def merge(own, lines):
-    """Returns the cells.Cases `own` with `lines`, a part of cases(). A line replaces a case that is unfinished or OUTDATED."""
+    """Returns the cases `own` with `lines`, a part of cases(). A line replaces a case that is unfinished or OUTDATED."""
     names = {case.name for case in own}
     return [*(line for name, line in lines.items() if name not in names),
             *(case if case.finished and not case.outdated else lines.get(case.name, case) for case in own)]
 
 
 def notes(shown):
-    """Returns a note on the origin of those cells.Cases that are lines, or no note."""
+    """Returns a note on the origin of those cases that are lines, or no note."""
     runs = {case.name: case.run for case in shown if isinstance(case.run, LineRun)}.values()
     revisions = ", ".join(sorted({run.environment.get("git_revision", "unknown")[:7] for run in runs}))
     return [f"runs from results/campaign/runs.csv: {len(runs)}, of revision {revisions}"] if runs else []

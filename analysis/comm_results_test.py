@@ -1,13 +1,12 @@
 """Tests reading, comparing and plotting comm_bench results."""
 
-import tempfile
-import unittest
 from pathlib import Path
 
 import h5py
 import numpy as np
 
 from analysis import comm_figure, comm_results, compare_comm
+from analysis.fixture import FolderTest
 from analysis.results_file import UnreadableResult
 
 
@@ -29,12 +28,7 @@ def write(path, rows, **facts):
     return path
 
 
-class CommResultsTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class CommResultsTest(FolderTest):
     def compare(self, left, right, **facts):
         return compare_comm.comparison(comm_results.read(write(self.folder / "a.h5", left)),
                                        comm_results.read(write(self.folder / "b.h5", right, **facts)))
@@ -89,7 +83,3 @@ class CommResultsTest(unittest.TestCase):
         drawn = comm_figure.draw(result, self.folder / "comm")
         self.assertEqual([Path(name).name for name in drawn], ["comm_gossip.svg", "comm_exchange.svg"])
         self.assertTrue((self.folder / "comm_gossip.png").stat().st_size > 10_000)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -3,14 +3,13 @@
 import datetime
 import os
 import socket
-import tempfile
-import unittest
 from pathlib import Path
 
 import h5py
 import numpy as np
 
 from analysis import case_state, sweep_cases, sweep_file
+from analysis.fixture import FolderTest
 
 DEFAULTS = {
     "dataset": "fashion_mnist", "data": "", "model": "lenet", "norm": "group", "workers": "16", "topology": "ring", "weights": "metropolis",
@@ -116,13 +115,12 @@ def _write_text(path, attributes, evaluated_workers, histogram, rows):
     path.write_text("\n".join([*lines, "", "\t".join(rows), *map(fields, *rows.values()), ""]), encoding="utf-8")
 
 
-class ExampleRuns(unittest.TestCase):
+class ExampleRuns(FolderTest):
     """Provides a temporary runs folder that contains the folder of one sweep."""
 
     def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.runs = Path(folder.name)
+        super().setUp()
+        self.runs = self.folder
         self.folder = self.runs / "s"
 
     def write(self, accuracy, options=None, **more):

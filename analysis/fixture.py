@@ -1,12 +1,15 @@
 """Helpers shared by the Python tests of all folders."""
 
 import contextlib
+import os
 import subprocess
 import tempfile
 import time
 import unittest
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parent.parent
+BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")).resolve()
 TIMEOUT = 200  # seconds; only keeps a broken test from hanging
 
 

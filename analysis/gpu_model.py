@@ -10,16 +10,13 @@ The predicted time is the largest of four lower bounds, so a kernel can only be 
 from dataclasses import dataclass
 from pathlib import Path
 
-try:
-    import tomllib
-except ImportError:  # before Python 3.11
-    import tomli as tomllib
+from analysis.toml_file import read_toml
 
 WARP = 32
 
 
 def load_gpus(path=Path(__file__).with_name("gpus.toml")):
-    return tomllib.loads(path.read_text(encoding="utf-8"))
+    return read_toml(path)
 
 
 def round_up(value, unit):

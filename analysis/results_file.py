@@ -92,7 +92,7 @@ class Run:
         return 100 * self.rows["accuracy_top5" if metric == "top5" else "accuracy"]
 
     def accuracy_percent(self, metric="mean"):
-        """[E] in percent for one of cells.METRICS. A worker's NaN makes its row's mean and worst NaN."""
+        """[E] in percent for one of result_table.METRICS. A worker's NaN makes its row's mean and worst NaN."""
         if metric == "average":
             return 100 * self.rows["accuracy_of_average"]
         workers = self.accuracy_of_workers(metric)

@@ -1,25 +1,18 @@
 """Tests reading complete, unfinished, damaged and foreign result files."""
 
 import os
-import tempfile
-import unittest
-from pathlib import Path
 
 import h5py
 import numpy as np
 
 from analysis.example_results import write_example
+from analysis.fixture import FolderTest
 from analysis.results_file import UnreadableResult, read_folder, read_run
 
 ACCURACY = [[0.1, 0.1], [0.5, 0.6], [0.7, 0.8]]
 
 
-class ResultsFileTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class ResultsFileTest(FolderTest):
     def write(self, **more):
         return write_example(self.folder, {"workers": "2", **more.pop("options", {})}, **{"accuracy": ACCURACY, **more})
 
@@ -155,7 +148,3 @@ class ResultsFileTest(unittest.TestCase):
         self.assertEqual(len(skipped), 2)
         self.assertIn("older driver", skipped[1])
         self.assertEqual(read_folder(self.folder / "absent"), ([], []))
-
-
-if __name__ == "__main__":
-    unittest.main()

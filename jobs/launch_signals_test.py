@@ -7,8 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from analysis.fixture import FolderTest, wait_for
-from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+from analysis.fixture import ROOT, FolderTest, wait_for
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, words
 
 ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "100000"}
 SWEEP = 'name = "endless"\nreason = "A test."\n{}[defaults]\n' + "".join(f'{name} = "{value}"\n' for name, value in ENDLESS.items())

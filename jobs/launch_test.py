@@ -11,9 +11,9 @@ from unittest import mock
 
 import h5py
 
-from analysis.fixture import FolderTest
+from analysis.fixture import ROOT, FolderTest
 from jobs import launch
-from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, words
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, words
 
 CPUS = sorted(os.sched_getaffinity(0))
 ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}

@@ -9,11 +9,10 @@ import sys
 import unittest
 from pathlib import Path
 
-from analysis.fixture import FolderTest, capture
+from analysis.fixture import BUILD, FolderTest, capture
 from jobs import launch, slurm_on_host
 
 CHECKS = Path(__file__).resolve().parent / "reframe"
-BUILD = Path(os.environ.get("SKEWBENCH_BUILD", CHECKS.parents[1] / "build")).resolve()
 REFRAME = Path(sys.executable).parent / "reframe"
 KERNEL = "relu/forward/lenet.relu1/n8/host/own/hot"
 SETTINGS = {

@@ -11,13 +11,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from jobs import slurm_on_host
+from analysis import campaign_lines
+from jobs import launch, slurm_on_host
+from jobs.campaign_fixture import InARepository
 from jobs.end_to_end.train_run_test import BITS, TRAIN, contents
 from jobs.sweep_test import FakeDriver, stem
-
-from analysis import campaign_lines
-from jobs import launch
-from jobs.campaign_fixture import InARepository
 
 needs_slurm = unittest.skipIf(why := slurm_on_host.missing(), why)
 JOBS = Path(__file__).resolve().parent
@@ -190,7 +188,3 @@ class Campaign(InARepository):
         shutil.rmtree(self.root / "results")
         self.campaign()
         self.assertEqual([campaign_lines.same_digits(line, collected[line["case"]]) for line in self.lines()], [True, True])
-
-
-if __name__ == "__main__":
-    unittest.main()

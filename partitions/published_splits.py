@@ -2,7 +2,7 @@
 
     build/venv/bin/python partitions/published_splits.py dpa-0.1 --seed 0 --workers 16 --out split.h5
 
-A sweep needs no such call: `skew = "split:dpa-0.1"` gives each case the file of its seed (analysis/sweep_file.py).
+A sweep needs no such call: `skew = "split:dpa-0.1"` gives each case the file of its seed (jobs/sweeps.md).
 """
 
 import argparse

@@ -63,7 +63,3 @@ class SweepTest(unittest.TestCase):
             run = results_file.read_run(Path(folder, f"{cases[0].stem}.h5"))
         self.assertEqual(run.case, cases[0].text)
         self.assertEqual(run.class_histogram[0].tolist(), [370, 1358, 28, 0, 1994, 0, 0, 0, 0, 0])
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -2,26 +2,18 @@
 
 import csv
 import json
-import os
 import shlex
 import subprocess
-import tempfile
-import unittest
 from pathlib import Path
 
+from analysis.fixture import BUILD, FolderTest
 from jobs import launch
 
-ROOT = Path(__file__).resolve().parents[2]
-PROGRAM = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")).resolve() / "bin/comm_bench"
+PROGRAM = BUILD / "bin/comm_bench"
 SHORT = ("--seconds", "0.001")
 
 
-class BenchCommTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class BenchCommTest(FolderTest):
     def run_on(self, ranks, *options, before=""):
         """Returns the exit codes of all ranks, stdout and stderr. Each rank first runs the shell commands in `before`."""
         codes = self.folder / "codes"

@@ -1,16 +1,13 @@
 """Tests the kernel benchmark's command line: selecting rows by name, output files, errors and instruction counts."""
 
 import json
-import os
 import subprocess
 import unittest
 from pathlib import Path
 
-from analysis.fixture import FolderTest
+from analysis.fixture import BUILD, ROOT, FolderTest
 from jobs.gpu import cuda_build
 
-ROOT = Path(__file__).resolve().parents[2]
-BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 ROW = "relu/forward/lenet.relu1/n:8/host/own/hot"
 
 

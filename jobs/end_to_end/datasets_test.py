@@ -16,8 +16,8 @@ from pathlib import Path
 from unittest import mock
 
 import numpy as np
-from jobs.end_to_end.train_cli_test import TRAIN, idx
 
+from jobs.end_to_end.train_cli_test import TRAIN, idx
 from partitions import fetch
 
 PARTITION = TRAIN.parents[1] / "bin/partition"
@@ -141,7 +141,3 @@ class Search(TemporaryHome):
         self.write("data/cifar-10-batches-py/data_batch_1", b"")
         self.assertRegex(self.partition("--dataset", "cifar10", "--data", self.home / "data"),
                          "contains cifar-10-batches-py.*make data DATASET=cifar10.*FROM=.*Python version")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -10,10 +10,8 @@ from pathlib import Path
 
 import h5py
 
-from analysis.fixture import FolderTest, capture
+from analysis.fixture import BUILD, ROOT, FolderTest, capture
 
-ROOT = Path(__file__).resolve().parents[2]
-BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
 PROGRAMS = [Path(path).name for path in ("bin/train", "bin/topology", "bin/partition", "bin/prepare",
                                          "bin/comm_bench", "bin/bench_kernels")]
 VERSION = re.search(r'kVersion = "(.*)"', (ROOT / "kernels/base/version.h").read_text())[1]

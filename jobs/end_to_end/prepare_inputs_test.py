@@ -4,13 +4,14 @@ import os
 import shutil
 import struct
 import subprocess
-import unittest
 
 import h5py
 import numpy as np
 from PIL import ExifTags, Image, ImageOps, PngImagePlugin
+
+from analysis.fixture import ROOT
 from jobs.end_to_end.prepare_test import PrepareCase, picture
-from jobs.end_to_end.train_cli_test import ROOT, TRAIN  # TrainTest needs "bin/train"
+from jobs.end_to_end.train_cli_test import TRAIN  # TrainTest needs "bin/train"
 
 
 class Inputs(PrepareCase):
@@ -79,7 +80,3 @@ class Inputs(PrepareCase):
             (build.parent / name).symlink_to(ROOT / name)
         output = subprocess.check_output(["./link", "--help"], cwd=self.folder, env={**os.environ, "PYTHONSAFEPATH": "1", "PYTHONPATH": ""})
         self.assertIn(b"--resize", output)
-
-
-if __name__ == "__main__":
-    unittest.main()

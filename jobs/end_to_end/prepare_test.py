@@ -3,12 +3,12 @@
 import os
 import re
 import subprocess
-import unittest
 import zlib
 
 import h5py
 import numpy as np
 from PIL import Image
+
 from jobs.end_to_end.train_cli_test import TRAIN, TrainTest, small
 
 PREPARE = TRAIN.parents[1] / "bin/prepare"  # some tests also start "bin/train"
@@ -234,7 +234,3 @@ class PrepareTest(PrepareCase):
         code, _, errors = self.prepare("--size", "32")
         self.assertEqual(code, 1)
         self.assertRegex(errors, f"^prepare: {sentence}\n$")
-
-
-if __name__ == "__main__":
-    unittest.main()

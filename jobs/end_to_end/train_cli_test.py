@@ -7,15 +7,12 @@ import re
 import shlex
 import struct
 import subprocess
-import tempfile
-import unittest
-from pathlib import Path
 from unittest import mock
 
+from analysis.fixture import BUILD, ROOT, FolderTest
 from jobs import launch
 
-ROOT = Path(__file__).resolve().parents[2]
-TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")) / "bin/train"
+TRAIN = BUILD / "bin/train"
 SECONDS = 20  # time limit for rejecting a run
 
 # Small enough to train in a moment.
@@ -43,7 +40,7 @@ def write_images(folder, images=60000, **changes):
             (folder / name).write_bytes(data)
 
 
-class TrainTest(unittest.TestCase):
+class TrainTest(FolderTest):
     program, seconds = TRAIN, SECONDS
 
     @classmethod
@@ -53,9 +50,7 @@ class TrainTest(unittest.TestCase):
         cls.launcher = launch.find_launcher(TRAIN)
 
     def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
+        super().setUp()
         self.out = self.folder / "out"
         self.out.mkdir()
 
@@ -320,7 +315,3 @@ class Files(TrainTest):
             write_images(self.folder / "data", **changes)
             self.assert_refused(sentence, *options)
         self.assert_refused("(missing|directory|folder)", "--data", str(self.folder / "nowhere"))
-
-
-if __name__ == "__main__":
-    unittest.main()

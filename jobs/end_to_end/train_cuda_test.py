@@ -98,7 +98,3 @@ class Refusals(CudaTest):
         if code == 0:
             self.skipTest("this machine has a GPU")
         self.assertRegex(output, r"train: --device cuda: (there is no CUDA device|the NVIDIA driver)")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -8,7 +8,9 @@ import zlib
 
 import h5py
 import numpy as np
-from jobs.end_to_end.train_cli_test import ROOT, TRAIN, TrainTest, small
+
+from analysis.fixture import ROOT
+from jobs.end_to_end.train_cli_test import TRAIN, TrainTest, small
 
 SHAPE, CLASSES = (6, 5, 3), 3
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4", "epochs": "1"}
@@ -178,7 +180,3 @@ class Names(FilesTest):
         self.assert_refused("split.h5 .* of file:birds.h5@.* over 2 workers, not 3", *small(**{**own, "workers": "3"}), out="y.h5")
         write(self.folder / "birds.h5", train_labels=np.arange(24) // 8)
         self.assert_refused("split.h5 .* of file:birds.h5@.*, not file:birds.h5@", *small(**own), out="y.h5")
-
-
-if __name__ == "__main__":
-    unittest.main()

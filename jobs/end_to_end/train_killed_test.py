@@ -7,7 +7,6 @@ import re
 import signal
 import subprocess
 import time
-import unittest
 from pathlib import Path
 
 from analysis.results_file import read_run
@@ -108,7 +107,3 @@ class Termination(RunTest):
         self.assertEqual(set(reports), {1} if self.launcher.kind == launch.MPICH else {0, 1, 2})
         reports = self.reports(self.end(lambda launcher, _: os.kill(launch.termination_target(launcher), signal.SIGTERM)))
         self.assertEqual(set(reports), {0, 1, 2})
-
-
-if __name__ == "__main__":
-    unittest.main()

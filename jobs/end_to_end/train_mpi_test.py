@@ -4,7 +4,6 @@ the same bits, and the program rejects a launcher from the wrong library."""
 import os
 import shutil
 import signal
-import unittest
 
 from jobs import launch
 from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
@@ -42,7 +41,3 @@ class Libraries(RunTest):
         self.assertRegex(output, r"(?m)^train: the launcher started 2 processes \(\w+\), but MPI sees one: it belongs to another MPI")
         self.assertNotEqual(process.returncode, 0)
         self.assertEqual(output.count("train:"), 1)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -2,10 +2,10 @@
 local epochs and --stop-at. Each worker holds copies of one image, so its gradient does not depend on the order of its samples."""
 
 import signal
-import unittest
 
 import h5py
 import numpy as np
+
 from jobs.end_to_end.train_run_test import SECONDS, SMALL, RunTest, contents
 
 SHARDS = np.array([3, 30, 8, 13, 21])
@@ -150,7 +150,3 @@ class WholeRuns(RunTest):
         self.assertTrue(0 < last < 100)
         got, texts = contents(self.result(2, *options.items(), ("stop-at", "0.01")))
         self.assertEqual((texts["verdict"], got["loss_of_average"].tolist()), ("PASSED", losses[:last + 1].tolist()))
-
-
-if __name__ == "__main__":
-    unittest.main()

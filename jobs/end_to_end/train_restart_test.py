@@ -13,9 +13,10 @@ import time
 import unittest
 from pathlib import Path
 
+from analysis.fixture import ROOT, wait_for
 from analysis.results_file import read_run
 from jobs import launch
-from jobs.end_to_end.train_run_test import ROOT, SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
@@ -66,10 +67,7 @@ class Restart(RunTest):
             with contextlib.suppress(ProcessLookupError):  # it exited after an earlier kill
                 os.kill(number, signal.SIGKILL)
         process.communicate(timeout=SECONDS)
-        deadline = time.monotonic() + 30
-        while launch.session_members(process.pid) and time.monotonic() < deadline:
-            time.sleep(0.01)
-        self.assertEqual(launch.session_members(process.pid), [])
+        wait_for(lambda: not launch.session_members(process.pid))
 
     def count_rows(self):
         """Checks the rows that a stopped run has left and returns their number."""
@@ -231,7 +229,3 @@ class Restart(RunTest):
         self.assertIn("--if-changed go-on to use it anyway", message)
         changed.write_bytes(content)
         self.restart("The data change between two starts", message, options)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -8,16 +8,16 @@ import shlex
 import signal
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
 
 import h5py
-from jobs import launch
 import numpy as np
 
-ROOT = Path(__file__).resolve().parents[2]
-TRAIN = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")) / "bin/train"
+from analysis.fixture import BUILD, ROOT, wait_for
+from jobs import launch
+
+TRAIN = BUILD / "bin/train"
 SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four other jobs
 
 # Seven workers divide unevenly among the ranks. An epoch has 84 / (7 * 3) = 4 steps.
@@ -366,11 +366,4 @@ class Killed(RunTest):
                 self.assertEqual(len(list(Path(place).glob("*_segment.*"))), 2)
             os.kill(int(launcher), signal.SIGKILL)
         self.assertEqual(process.returncode, 128 + signal.SIGKILL)
-        deadline = time.monotonic() + 20
-        while Path(place).exists() and time.monotonic() < deadline:
-            time.sleep(0.01)
-        self.assertFalse(Path(place).exists())
-
-
-if __name__ == "__main__":
-    unittest.main()
+        wait_for(lambda: not Path(place).exists())

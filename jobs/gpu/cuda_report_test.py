@@ -6,7 +6,6 @@ BuildTest checks the real kernels. If nvcc is installed, a missing tool or build
 import contextlib
 import io
 import json
-import os
 import tempfile
 import unittest
 from collections import Counter
@@ -14,9 +13,8 @@ from pathlib import Path
 from unittest import mock
 
 from analysis import gpu_model
+from analysis.fixture import BUILD, ROOT
 from jobs.gpu import cuda_build, cuda_report, cuda_resources, cuda_tools, ptx_text, sass
-
-ROOT = Path(__file__).resolve().parents[2]
 
 SASS = """
     .section    .text._Z1fPf,"ax",@progbits
@@ -224,7 +222,7 @@ class RulesTest(unittest.TestCase):
 class BuildTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.build = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build"))
+        cls.build = BUILD
         cls.expected, cls.problems = cuda_resources.load_expectations(ROOT)
         cls.kernels = cuda_resources.read_build(ROOT, cls.build, cls.expected)
 
@@ -245,7 +243,3 @@ class BuildTest(unittest.TestCase):
         self.assertEqual(code, 0, printed.getvalue()[-500:])
         loads = [kernel["code"]["loads"] for kernel in report["kernels"] if kernel["name"] == "add_kernel<2>"]
         self.assertTrue(loads and all(set(widths) == {"16", "4"} for widths in loads), loads)
-
-
-if __name__ == "__main__":
-    unittest.main()

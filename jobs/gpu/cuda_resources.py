@@ -14,7 +14,6 @@ memory. Further requirements are in kernels/resources.toml. Its headings are glo
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from pathlib import Path
 
 from jobs.gpu import cuda_tools, ptx_text, sass
 

@@ -3,20 +3,13 @@
 import shutil
 import subprocess
 import sys
-import tempfile
-import unittest
-from pathlib import Path
 from unittest import mock
 
+from analysis.fixture import FolderTest
 from jobs.gpu import gpu_run
 
 
-class GpuRunTest(unittest.TestCase):
-    def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.folder = Path(folder.name)
-
+class GpuRunTest(FolderTest):
     def test_a_missing_gpu_gives_a_one_line_error(self):
         reason = gpu_run.why_no_gpu()
         if not reason:
