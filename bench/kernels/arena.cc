@@ -9,7 +9,7 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr int64_t kArrayAlignment = 256;  // as cudaMalloc's
+constexpr int64_t kArrayAlignment = 256;  // the same as cudaMalloc
 
 std::span<const float> as_floats(const std::vector<std::byte>& bytes) {
   return {reinterpret_cast<const float*>(bytes.data()), bytes.size() / sizeof(float)};
@@ -44,16 +44,16 @@ Arena::Arena(const Contest& contest, const Contestant& contestant, int copies, d
     : contest_(contest), contestant_(contestant), stream_(stream) {
   std::vector<int64_t> offsets;
   int64_t set_bytes = 0;
-  const auto give_room = [&](int64_t bytes) { offsets.push_back(set_bytes), set_bytes += round_up(bytes, kArrayAlignment); };
-  for (const Array& array : contest.arrays) give_room(array.bytes);
-  if (contestant.workspace_bytes > 0) give_room(contestant.workspace_bytes);
+  const auto reserve = [&](int64_t bytes) { offsets.push_back(set_bytes), set_bytes += round_up(bytes, kArrayAlignment); };
+  for (const Array& array : contest.arrays) reserve(array.bytes);
+  if (contestant.workspace_bytes > 0) reserve(contestant.workspace_bytes);
   std::byte* const memory = allocate(set_bytes * copies);
   for (int copy = 0; copy < copies; ++copy) {
     std::vector<void*> addresses;
     for (const int64_t offset : offsets) addresses.push_back(memory + copy * set_bytes + offset);
     void* workspace = nullptr;
     if (contestant.workspace_bytes > 0) workspace = addresses.back(), addresses.pop_back();
-    sets_.emplace_back(std::move(addresses), workspace);
+    contest.bind(sets_.emplace_back(std::move(addresses), workspace));
   }
   for (std::size_t i = 0; i < contest.arrays.size(); ++i)
     if (!contest.arrays[i].before.empty())
@@ -96,7 +96,7 @@ void Arena::reset() {
 std::string Arena::check() const {
   for (std::size_t i = 0; i < contest_.arrays.size(); ++i) {
     const Array& array = contest_.arrays[i];
-    if (array.is_written && array.want.empty()) continue;  // scratch
+    if (!array.is_checked || array.bytes == 0) continue;
     const std::vector<std::byte> got = get(sets_[0].at<void>(static_cast<int>(i)), array.bytes);
     if (!array.is_written) {
       if (!array.before.empty() && got != array.before) return fmt::format("{} is an input and was overwritten", array.name);

@@ -1,4 +1,4 @@
-// A contestant's memory: its arrays, once or several times, on the host or on the device.
+// A contestant's memory: one or more copies of the arrays, on the host or on the device.
 #pragma once
 
 #include <string>
@@ -11,16 +11,15 @@ namespace skewbench::bench_kernels {
 
 class Arena {
  public:
-  /// `copies` sets of the contest's arrays, with their contents; contest.fill() must have run. Throws where there is not
-  /// enough memory.
+  /// Allocates and initialises `copies` sets of the arrays. contest.fill() must have run. Throws if memory runs out.
   Arena(const Contest& contest, const Contestant& contestant, int copies, device::Stream stream);
 
   int copies() const { return static_cast<int>(sets_.size()); }
   const Addresses& addresses(int copy) const { return sets_[static_cast<std::size_t>(copy)]; }
 
-  /// Outputs become NaN, and what is read and overwritten is as before, in the first copy.
+  /// Fills the first copy's outputs with NaN and restores its in-place arrays.
   void reset();
-  /// Empty if what the first copy holds is what the reference computed, and inputs are untouched; otherwise one sentence.
+  /// Returns "" if the first copy matches the reference and its inputs are untouched. Otherwise describes the difference.
   std::string check() const;
 
  private:
@@ -32,15 +31,15 @@ class Arena {
   const Contest& contest_;
   const Contestant& contestant_;
   device::Stream stream_;
-  AlignedVector<std::byte> on_host_;  // one of the two: all copies of all arrays, side by side
+  AlignedVector<std::byte> on_host_;  // either this or on_device_ holds all copies
   device::Array<std::byte> on_device_;
   std::vector<Addresses> sets_;
 };
 
-/// How many sets of arrays exceed a cache of so many bytes twice, so that each is read from memory; at least 2.
+/// Returns the number of copies, at least 2, that exceed twice the cache size.
 int cold_copies(const Contest& contest, int64_t cache_bytes);
 
-/// Empty if `got` is `array.want`; otherwise one sentence. `tolerance`: as Array's. NaN fails.
+/// Returns "" if `got` matches array.want, and otherwise describes the difference. NaN never matches.
 std::string compare_array(const Array& array, const std::vector<std::byte>& got, double tolerance);
 
 }  // namespace skewbench::bench_kernels

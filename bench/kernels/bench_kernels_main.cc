@@ -1,17 +1,12 @@
-// build/bin/bench_kernels: how fast is each kernel, on the host and on a CUDA device?
+// build/bin/bench_kernels: times each kernel on the host and on a CUDA device.
 //
-// Axes: operation and direction, layer of a network (shapes/*.txt), batch size, place, back end and version, cold or hot cache.
-// A row has its verdict first: the result was compared with the reference before and after it was timed. The rest are
-// times (minimum, median, 95th percentile), their spread, rates from the median, the share of the roofline that was measured
-// at the start of this run and what bounds it (c: compute, m: memory), and the ratio to the first contestant (vendor's on the
-// device, oneDNN on the host): above 1 this one is faster.
+// It sweeps operation, direction, layer (shapes/*.txt), batch size, implementation and cache state.
 //
 //   build/bin/bench_kernels --only 'conv2d/forward/resnet20.conv16/n:32/'
 //   build/bin/bench_kernels --networks lenet --batches 1,32 --place host --out build/bench/lenet
 //   build/cuda_on_cpu/bin/bench_kernels --place device     kernels translated for the CPU: counts instead of times
 //
-// Rates count what any version must do, and taps on the padding: a row that skips these can exceed 100 % of the roofline, and what
-// does so without them is MISTRUSTED, since then the peaks are wrong. Where arrays stay in a cache, only computing has a share.
+// README.md explains the output.
 #include <benchmark/benchmark.h>
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
@@ -51,27 +46,25 @@ struct CommandLine {
 };
 
 void describe(CLI::App& app, CommandLine& line) {
-  app.add_option("--shapes", line.shapes, "folder with the files of shapes")->capture_default_str();
-  app.add_option("--networks", line.networks, "only these files of it: lenet,resnet20")->delimiter(',');
-  app.add_option("--batches", line.batches, "batch sizes")->delimiter(',')->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_option("--place", line.place, "where")->check(CLI::IsMember({"all", "host", "device"}))->capture_default_str();
-  app.add_option("--cache", line.cache, "cold: each call finds its arrays in memory")
+  app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
+  app.add_option("--networks", line.networks, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
+  app.add_option("--batches", line.batches, "Batch sizes")->delimiter(',')->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--place", line.place, "Where to run the kernels")->check(CLI::IsMember({"all", "host", "device"}))->capture_default_str();
+  app.add_option("--cache", line.cache, "Cache state of the arrays at each call")
       ->check(CLI::IsMember({"all", "cold", "hot"}))
       ->capture_default_str();
-  app.add_option("--only", line.run.only, "a regular expression that the row's name has to contain");
-  app.add_option("--min-time", line.run.min_time_s, "seconds that the samples of a row take together")
+  app.add_option("--only", line.run.only, "Run only rows that match this regex");
+  app.add_option("--min-time", line.run.min_time_s, "Sampling time per row, in seconds")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--limit", line.run.limit, "Max multiply-adds + words per translated kernel")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--limit", line.run.limit, "multiply-adds and words that a translated kernel takes on")
-      ->check(CLI::PositiveNumber)
-      ->capture_default_str();
-  app.add_option("--out", line.out, "write OUT.jsonl and OUT.h5");
-  app.add_option("--counts", line.counts, "write what translated kernels counted, for make cuda-report");
-  app.add_flag("--needs-gpu", line.needs_gpu, "end with an error where there is no GPU");
-  app.add_flag("--list", line.is_list, "print the rows' names and run nothing");
+  app.add_option("--out", line.out, "Write OUT.jsonl and OUT.h5");
+  app.add_option("--counts", line.counts, "File for the counts that make cuda-report reads");
+  app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
+  app.add_flag("--list", line.is_list, "Print the row names and exit");
 }
 
-/// "" where a GPU is there; a device that is the CPU is none.
+/// Returns "" if there is a real GPU. Translated CUDA does not count.
 std::string why_no_gpu() {
   const std::string reason = device::why_unusable();
   if (!reason.empty()) return reason;
@@ -130,13 +123,13 @@ int run(CommandLine line, const std::string& argv) {
     if (results) results->add(columns_of(row));
   });
   add_contests(runner, line);
-  REQUIRE(!runner.names().empty(), "no row fits; --list prints their names");
+  REQUIRE(!runner.names().empty(), "no row matches; --list prints their names");
   if (line.is_list) {
     for (const std::string& name : runner.names()) fmt::print("{}\n", name);
     return 0;
   }
   print_peaks(line, host, on_device, device_name);
-  fmt::print("# {} rows; --only HEADING/ROW runs one again\n", runner.names().size());
+  fmt::print("# {} rows; --only HEADING/ROW reruns one\n", runner.names().size());
   const bool is_right = runner.run();
   if (results) results->finish();
   if (!line.counts.empty()) write_counts(line.counts, rows);
@@ -150,7 +143,7 @@ int main(int argc, char** argv) {
   using namespace skewbench;
   omp_set_num_threads(1);
   bench_kernels::CommandLine line;
-  CLI::App app("How fast is each kernel, on the host and on a CUDA device?", "bench_kernels");
+  CLI::App app("Times each kernel on the host and on a CUDA device.", "bench_kernels");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   bench_kernels::describe(app, line);
   std::string words;

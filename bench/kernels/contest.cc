@@ -2,15 +2,17 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "kernels/base/random.h"
 
 namespace skewbench::bench_kernels {
 namespace {
 
-// Of drawn numbers: drawing hundreds of millions takes longer than measuring. A prime, so that no extent of an array fits it.
+// Random inputs repeat with this period, because generating them all takes longer than the measurement. A prime matches no array extent.
 constexpr std::size_t kPeriod = 65537;
 
-// Operands of tf32 products have 10 bits behind the leading one instead of 23; 3xtf32 makes up for it, tf32 alone does not.
+// tf32 operands have 10 mantissa bits instead of 23. 3xtf32 compensates for this; plain tf32 does not.
 constexpr double kPlainTf32 = 1 << 13;
 
 }  // namespace
@@ -21,36 +23,33 @@ std::string Contestant::name() const {
 
 std::string Contest::name() const { return fmt::format("{}/{}/n:{}", operation, shape, n); }
 
-Contestant Contest::on_device_contestant(const std::string& back_end, int number, const std::string& idea) {
-  Contestant contestant{true, back_end};
-  contestant.version = back_end == "hand" ? fmt::format("v{}", number) : "";
-  contestant.idea = idea;
-  if (idea == "tf32") contestant.tolerance_factor = kPlainTf32;
-  return contestant;
+Addresses Contest::generate_inputs() {
+  std::vector<void*> pointers;
+  for (Array& array : arrays) {
+    if (array.content != Array::none) array.before.resize(static_cast<std::size_t>(array.bytes));
+    pointers.push_back(array.before.data());
+    if (array.content == Array::image)
+      for (std::size_t i = 0; i < array.before.size(); ++i) array.before[i] = static_cast<std::byte>(i * 89 % 251);
+    if (array.content != Array::normals) continue;
+    Random random(17, static_cast<uint32_t>(pointers.size()), 0, Purpose::synthetic_data);
+    float* const values = static_cast<float*>(pointers.back());
+    for (std::size_t i = 0; i < array.before.size() / 4; ++i)
+      values[i] = i < kPeriod ? static_cast<float>(random.normal()) : values[i - kPeriod];
+  }
+  Addresses addresses(pointers);
+  bind(addresses);
+  return addresses;
 }
 
-int Contest::input(const std::string& name, int64_t bytes) {
-  arrays.push_back({.name = name, .bytes = bytes});
-  return static_cast<int>(arrays.size()) - 1;
-}
-
-int Contest::output(const std::string& name, int64_t bytes, double tolerance) {
-  arrays.push_back({.name = name, .bytes = bytes, .is_written = true, .tolerance = tolerance});
-  return static_cast<int>(arrays.size()) - 1;
-}
-
-int Contest::exact_output(const std::string& name, int64_t bytes) {
-  arrays.push_back({.name = name, .bytes = bytes, .is_written = true, .is_exact = true});
-  return static_cast<int>(arrays.size()) - 1;
-}
-
-int Contest::in_place(const std::string& name, int64_t bytes, double tolerance) { return output(name, bytes, tolerance); }
-
-void Contest::normals(int array, uint32_t stream, double scale) {
-  const std::span<float> values = before(array);
-  Random random(17, stream, 0, Purpose::synthetic_data);
-  for (std::size_t i = 0; i < values.size(); ++i)
-    values[i] = i < kPeriod ? static_cast<float>(scale * random.normal()) : values[i - kPeriod];
+Addresses Contest::allocate_expected() {
+  std::vector<void*> pointers;
+  for (Array& array : arrays) {
+    if (array.is_written) array.want = array.before, array.want.resize(static_cast<std::size_t>(array.bytes));
+    pointers.push_back(array.is_written ? array.want.data() : array.before.data());
+  }
+  Addresses addresses(pointers);
+  bind(addresses);
+  return addresses;
 }
 
 void Contest::on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run) {
@@ -58,6 +57,18 @@ void Contest::on_host(const std::string& back_end, const std::string& idea, std:
   contestant.idea = idea;
   contestant.run = [run = std::move(run)](const Addresses& at, device::Stream) { run(at); };
   contestants.push_back(std::move(contestant));
+}
+
+Contestant& Contest::add_onednn(const std::string& idea, std::function<void(const Addresses&)> run) {
+  on_host("onednn", idea, std::move(run));
+  std::rotate(contestants.begin(), contestants.end() - 1, contestants.end());
+  return contestants.front();
+}
+
+Contestant& Contest::on_device(int version, const std::string& idea) {
+  contestants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", idea});
+  if (idea == "tf32") contestants.back().tolerance_factor = kPlainTf32;
+  return contestants.back();
 }
 
 }  // namespace skewbench::bench_kernels

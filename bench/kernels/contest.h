@@ -1,13 +1,13 @@
-// A contest: one problem and everybody who can solve it, on the host and on the device.
+// A contest is one problem together with all implementations that can solve it, the contestants.
 //
-// An operation describes its arrays once, with what the reference computes for the outputs, and then each contestant as one
-// call on addresses. So a kernel's version, the vendor's library, the CPU's own loops and oneDNN run on the same data, are
-// checked against the same reference, and their times can be divided by each other.
+// All contestants run on the same data and are checked against the same reference, so their times are comparable.
 #pragma once
 
+#include <any>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <span>
 #include <string>
 #include <vector>
@@ -17,8 +17,8 @@
 
 namespace skewbench::bench_kernels {
 
-/// The addresses of a contestant's arrays in its memory, by the numbers that Contest::input() and output() gave. Without
-/// memory, well aligned ones that nobody may use: for questions about a problem.
+/// The addresses of one set of arrays, indexed like Contest::arrays. The default object returns aligned placeholders, which are only good
+/// for querying sizes and support.
 class Addresses {
  public:
   Addresses() = default;
@@ -30,32 +30,40 @@ class Addresses {
   }
   void* workspace() const { return workspace_; }
 
+  std::any arguments;  ///< the operation's struct for these addresses, built before timing starts
+  template <class Arguments>
+  const Arguments& as() const {
+    return *std::any_cast<Arguments>(&arguments);
+  }
+
  private:
   std::vector<void*> addresses_{};
   void* workspace_ = nullptr;
 };
 
-/// What an array holds before and after.
+/// An array with its initial and expected content.
 struct Array {
   std::string name;
   int64_t bytes = 0;
   bool is_written = false;
-  bool is_exact = false;            ///< compared byte by byte; otherwise floats within `tolerance`
-  double tolerance = 0;             ///< of |want| + the root mean square of want
-  std::vector<std::byte> before{};  ///< what it starts with; empty: an output, starts as NaN
-  std::vector<std::byte> want{};    ///< what the reference computes; empty: scratch, not compared
+  bool is_exact = false;  ///< compared byte by byte; otherwise floats within `tolerance`
+  double tolerance = 0;   ///< relative to |want| + the root mean square of want
+  bool is_checked = true;
+  enum Content { none, normals, image, zeros } content = none;  ///< what generate_inputs() puts into `before`
+  std::vector<std::byte> before{};                              ///< initial content; empty for an output, which starts as NaN
+  std::vector<std::byte> want{};                                ///< the reference's result
 };
 
 struct Contestant {
   bool on_device;
-  std::string back_end;   ///< hand, vendor; on the host: onednn, own, suite (what the suite uses where that is oneDNN, too)
-  std::string version{};  ///< "v2", "" where there is one only
+  std::string back_end;   ///< device: hand, vendor; host: onednn, own, suite (run_host() calling oneDNN)
+  std::string version{};  ///< "v2", or "" if there is only one
   std::string idea{};
-  std::string why_not{};  ///< why it does not take this problem; empty if it does
+  std::string why_not{};  ///< why it rejects this problem, or ""
   int64_t workspace_bytes = 0;
   std::function<void(const Addresses&, device::Stream)> run{};
-  double tolerance_factor = 1;  ///< of the arrays' tolerances: for arithmetic that is coarser by design
-  double least_tolerance = 0;   ///< of every array: where one output has the error of another, whose tolerance this is
+  double tolerance_factor = 1;  ///< widens the tolerances for deliberately coarse arithmetic
+  double least_tolerance = 0;   ///< lower bound of all tolerances, if one output inherits another's error
 
   std::string name() const;  ///< "device/hand.v2"
 };
@@ -66,64 +74,23 @@ struct Contest {
   std::string dimensions;                     ///< "h32w32c16g2"
   int64_t n = 1;                              ///< batch
   double flops = 0;                           ///< 2 x multiply-adds of convolutions and linear layers, taps on the padding included
-  double flops_on_padding = 0;                ///< the part of them that a version may skip
-  int64_t bytes_read = 0, bytes_written = 0;  ///< the least that any version must move
+  double flops_on_padding = 0;                ///< FLOPs that a version may skip
+  int64_t bytes_read = 0, bytes_written = 0;  ///< minimum memory traffic
   std::vector<Array> arrays;
-  std::vector<Contestant> contestants;  ///< in each place the one that ratios refer to first
-  /// Fills `before` and `want`; called once, before anybody runs. Until then a contest is cheap.
+  std::vector<Contestant> contestants;  ///< the first on the host and the first on the device are the baselines
+  /// Fills `before` and `want`. It is called just before the contest runs, so listing contests is cheap.
   std::function<void(Contest&)> fill;
+  std::function<void(Addresses&)> bind = [](Addresses&) {};  ///< sets Addresses::arguments
 
   /// "group_norm/forward/resnet20.norm16/n:32"
   std::string name() const;
 
-  int input(const std::string& name, int64_t bytes);
-  int output(const std::string& name, int64_t bytes, double tolerance);
-  int exact_output(const std::string& name, int64_t bytes);
-  /// Read and overwritten: `before` is restored whenever it is checked.
-  int in_place(const std::string& name, int64_t bytes, double tolerance);
-
-  /// For fill(): room for what an array starts with, and for what the reference makes of it.
-  template <class T = float>
-  std::span<T> before(int array) {
-    return room<T>(arrays[static_cast<std::size_t>(array)].before, array);
-  }
-  template <class T = float>
-  std::span<T> want(int array) {
-    return room<T>(arrays[static_cast<std::size_t>(array)].want, array);
-  }
-  void normals(int array, uint32_t stream, double scale = 1);
+  Addresses generate_inputs();    ///< fills `before` and returns its addresses
+  Addresses allocate_expected();  ///< returns addresses on which the reference reads `before` and writes `want`
 
   void on_host(const std::string& back_end, const std::string& idea, std::function<void(const Addresses&)> run);
-
-  /// Every version of an operation, and the vendor's before them, where there is one. `arguments` makes their arguments from
-  /// addresses; the least bytes are theirs.
-  template <class Arguments>
-  void on_device(const device::Versions<Arguments>& versions, std::function<Arguments(const Addresses&)> arguments) {
-    const Arguments nowhere = arguments(Addresses());
-    bytes_read = nowhere.bytes_read(), bytes_written = nowhere.bytes_written();
-    if constexpr (requires { nowhere.flops(); }) flops = nowhere.flops();
-    if (versions.vendor()) add_version(*versions.vendor(), "vendor", nowhere, arguments);
-    for (const auto& version : versions) add_version(version, "hand", nowhere, arguments);
-  }
-
- private:
-  static Contestant on_device_contestant(const std::string& back_end, int number, const std::string& idea);
-  template <class T>
-  std::span<T> room(std::vector<std::byte>& bytes, int array) {
-    bytes.resize(static_cast<std::size_t>(arrays[static_cast<std::size_t>(array)].bytes));
-    return {reinterpret_cast<T*>(bytes.data()), bytes.size() / sizeof(T)};
-  }
-  template <class Arguments>
-  void add_version(const device::Version<Arguments>& version, const std::string& back_end, const Arguments& nowhere,
-                   const std::function<Arguments(const Addresses&)>& arguments) {
-    Contestant contestant = on_device_contestant(back_end, version.number, version.idea);
-    contestant.why_not = version.why_not(nowhere);
-    if (contestant.why_not.empty()) contestant.workspace_bytes = version.workspace_bytes(nowhere);
-    contestant.run = [launch = version.launch, arguments](const Addresses& at, device::Stream stream) {
-      launch(arguments(at), at.workspace(), stream);
-    };
-    contestants.push_back(std::move(contestant));
-  }
+  Contestant& add_onednn(const std::string& idea, std::function<void(const Addresses&)> run);  ///< becomes the host's baseline
+  Contestant& on_device(int version, const std::string& idea);                                 ///< version 0 is the vendor's
 };
 
 }  // namespace skewbench::bench_kernels

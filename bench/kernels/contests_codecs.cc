@@ -1,136 +1,122 @@
-// What gradients and images go through besides a network: codecs of messages, and the augmentation of a batch. Byte for byte the
-// reference's on every device.
+// Contests of the codecs, which must match the reference bit for bit. Those for gradients run only for batch size 1.
 #include "bench/kernels/operations.h"
-#include "kernels/augment/augment.h"
 #include "kernels/quantize/image_levels.h"
 #include "kernels/quantize/scaled_sign.h"
+#include "kernels/quantize/sparse.h"
 #include "kernels/quantize/ternary.h"
 
 namespace skewbench::bench_kernels {
 namespace {
 
+using namespace quantize;
+
 const Draws kDraws(17, 0, 0, Purpose::probe);
 
-std::vector<float> numbers(int64_t count) {
-  std::vector<float> x(static_cast<std::size_t>(count));
-  fill_sixteenths(x);
-  return x;
+/// The content of the messages that decoders read.
+template <class T>
+std::vector<T> sawtooth(int64_t count) {
+  std::vector<T> values;
+  for (int64_t i = 0; i < count; ++i) values.push_back(static_cast<T>(i * 89 % 251 - 125));
+  return values;
+}
+
+void qsgd_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const Qsgd p{s.of("count"), s.of("bucket"), static_cast<int32_t>(s.of("levels")), Norm::two};
+  contests.add("encode",
+               [=](Arrays& a) { return QsgdEncode{p, kDraws, a.in("x", p.count), a.exact_out<uint32_t>("message", p.message_words())}; });
+  const auto decode = [=](Arrays& a) {
+    return QsgdDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
+  };
+  contests.add("decode", decode, [](const QsgdDecode& a) {
+    run_ref(QsgdEncode{a.problem, kDraws, sawtooth<float>(a.problem.count).data(), writable(a.message)});
+  });
+}
+
+void scaled_sign_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const ScaledSign p{s.of("count")};
+  contests.add("encode", [=](Arrays& a) {
+    return ScaledSignEncode{p, a.in("x", p.count), a.in_out("memory", p.count, 0), a.exact_out<uint32_t>("message", p.message_words())};
+  });
+  const auto decode = [=](Arrays& a) {
+    return ScaledSignDecode{p, a.in<uint32_t>("message", p.message_words()), a.exact_out("out", p.count), false};
+  };
+  contests.add("decode", decode, [](const ScaledSignDecode& a) {
+    run_ref(ScaledSignEncode{a.problem, sawtooth<float>(a.problem.count).data(), nullptr, writable(a.message)});
+  });
+}
+
+// In training, workers agree on a scale between the two steps. Here the encoder uses the worker's own.
+void ternary_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const Ternary p{s.of("count"), 2.5f};
+  contests.add("scale", [=](Arrays& a) { return TernaryScale{p, a.in("x", p.count), a.exact_out("scale", 1)}; });
+  const auto encode = [=](Arrays& a) {
+    const float* const scale = a.in("scale", 1);
+    return TernaryEncode{p, kDraws, a.in("x", p.count), scale, scale, a.exact_out<uint32_t>("message", p.message_words())};
+  };
+  contests.add("encode", encode, [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
+}
+
+void image_levels_contests(Contests& contests, const Shape& s, int64_t n) {
+  const ImageLevels p{n * s.of("count"), static_cast<int32_t>(s.of("bits")), 0, 255, Rounding::stochastic};
+  contests.add("encode", [=](Arrays& a) {
+    return ImageLevelsEncode{p, kDraws, a.in<uint8_t>("images", p.count), a.exact_out<uint32_t>("message", p.message_words())};
+  });
+  const auto decode = [=](Arrays& a) {
+    return ImageLevelsToBytes{p, a.in<uint32_t>("message", p.message_words()), a.exact_out<uint8_t>("images", p.count)};
+  };
+  contests.add("decode", decode, [](const ImageLevelsToBytes& a) {
+    run_ref(ImageLevelsEncode{a.problem, kDraws, sawtooth<uint8_t>(a.problem.count).data(), writable(a.message)});
+  });
+}
+
+void top_k_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const Sparse p{s.of("count"), s.of("k")};
+  contests.add("select", [=](Arrays& a) { return TopK{p, a.in("x", p.count), a.exact_out<int32_t>("indices", p.k)}; });
+}
+
+void random_k_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const Sparse p{s.of("count"), s.of("k")};
+  contests.add("select", [=](Arrays& a) { return RandomK{p, kDraws, a.exact_out<int32_t>("indices", p.k)}; });
+}
+
+void sparse_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;
+  const Sparse p{s.of("count"), s.of("k")};
+  const float ratio = static_cast<float>(p.count) / static_cast<float>(p.k);
+  // Selects about k coordinates: the ratio of two normals exceeds T with a probability of about 2 / (pi T).
+  const Significance significance{p.count, 0.64f * ratio};
+  contests.add("significant", [=](Arrays& a) {
+    return Significant<float>{significance, a.in("v", p.count), a.in("w", p.count), a.unchecked_out<int32_t>("indices", p.count),
+                              a.exact_out<int64_t>("found", 1)};
+  });
+  const auto spread_indices = [](const auto& a) {  // evenly spaced, with every third one shifted by one
+    const int64_t step = a.problem.count / a.problem.k;
+    for (int64_t j = 0; j < a.problem.k; ++j) writable(a.indices)[j] = static_cast<int32_t>(j * step + (j % 3 == 1 && step > 1));
+  };
+  const auto gather = [=](Arrays& a) {
+    return Gather{p, a.in<int32_t>("indices", p.k), a.in("x", p.count), ratio, a.exact_out("values", p.k)};
+  };
+  const auto take = [=](Arrays& a) {
+    return Take<float>{p, a.in<int32_t>("indices", p.k), a.in_out("x", p.count, 0), a.exact_out("values", p.k)};
+  };
+  const auto scatter = [=](Arrays& a) {
+    return Scatter<float>{p, a.in<int32_t>("indices", p.k), a.in("values", p.k), a.exact_out("out", p.count), false};
+  };
+  contests.add("gather", gather, spread_indices);
+  contests.add("take", take, spread_indices);
+  contests.add("scatter", scatter, spread_indices);
 }
 
 }  // namespace
 
-// Messages do not depend on the batch.
-std::vector<Contest> qsgd_contests(const Shape& shape, int64_t n) {
-  if (n != 1) return {};
-  const quantize::Qsgd p{shape.of("count"), shape.of("bucket"), static_cast<int32_t>(shape.of("levels")), quantize::Norm::two};
-  Contest encode = begin_contest(shape, "encode", n), decode = begin_contest(shape, "decode", n);
-  {
-    const int x = encode.input("x", 4 * p.count), message = encode.exact_output("message", 4 * p.message_words());
-    add_codec<quantize::QsgdEncode>(
-        encode, [=](Contest& c) { c.normals(x, 1); },
-        [=](const Addresses& at) { return quantize::QsgdEncode{p, kDraws, at.at(x), at.at<uint32_t>(message)}; });
-  }
-  {
-    const int message = decode.input("message", 4 * p.message_words()), out = decode.exact_output("out", 4 * p.count);
-    const auto fill = [=](Contest& c) {
-      quantize::run_ref(quantize::QsgdEncode{p, kDraws, numbers(p.count).data(), c.before<uint32_t>(message).data()});
-    };
-    add_codec<quantize::QsgdDecode>(
-        decode, fill, [=](const Addresses& at) { return quantize::QsgdDecode{p, at.at<uint32_t>(message), at.at(out), false}; });
-  }
-  return {encode, decode};
-}
-
-std::vector<Contest> scaled_sign_contests(const Shape& shape, int64_t n) {
-  if (n != 1) return {};
-  const quantize::ScaledSign p{shape.of("count")};
-  Contest encode = begin_contest(shape, "encode", n), decode = begin_contest(shape, "decode", n);
-  {
-    const int x = encode.input("x", 4 * p.count), memory = encode.in_place("memory", 4 * p.count, 0),
-              message = encode.exact_output("message", 4 * p.message_words());
-    add_codec<quantize::ScaledSignEncode>(
-        encode, [=](Contest& c) { c.normals(x, 1), c.normals(memory, 2, 0.1); },
-        [=](const Addresses& at) { return quantize::ScaledSignEncode{p, at.at(x), at.at(memory), at.at<uint32_t>(message)}; });
-  }
-  {
-    const int message = decode.input("message", 4 * p.message_words()), out = decode.exact_output("out", 4 * p.count);
-    const auto fill = [=](Contest& c) {
-      quantize::run_ref(quantize::ScaledSignEncode{p, numbers(p.count).data(), nullptr, c.before<uint32_t>(message).data()});
-    };
-    add_codec<quantize::ScaledSignDecode>(
-        decode, fill, [=](const Addresses& at) { return quantize::ScaledSignDecode{p, at.at<uint32_t>(message), at.at(out), false}; });
-  }
-  return {encode, decode};
-}
-
-// The scale is agreed on by all workers between the two; here this worker's is.
-std::vector<Contest> ternary_contests(const Shape& shape, int64_t n) {
-  if (n != 1) return {};
-  const quantize::Ternary p{shape.of("count"), 2.5f};
-  Contest scale_of = begin_contest(shape, "scale", n), encode = begin_contest(shape, "encode", n);
-  {
-    const int x = scale_of.input("x", 4 * p.count), scale = scale_of.exact_output("scale", 4);
-    add_codec<quantize::TernaryScale>(
-        scale_of, [=](Contest& c) { c.normals(x, 1); },
-        [=](const Addresses& at) { return quantize::TernaryScale{p, at.at(x), at.at(scale)}; });
-  }
-  {
-    const int x = encode.input("x", 4 * p.count), scale = encode.input("scale", 4),
-              message = encode.exact_output("message", 4 * p.message_words());
-    const auto fill = [=](Contest& c) {
-      c.normals(x, 1);
-      quantize::run_ref(quantize::TernaryScale{p, c.before(x).data(), c.before(scale).data()});
-    };
-    add_codec<quantize::TernaryEncode>(encode, fill, [=](const Addresses& at) {
-      return quantize::TernaryEncode{p, kDraws, at.at(x), at.at(scale), at.at(scale), at.at<uint32_t>(message)};
-    });
-  }
-  return {scale_of, encode};
-}
-
-std::vector<Contest> image_levels_contests(const Shape& shape, int64_t n) {
-  const quantize::ImageLevels p{n * shape.of("count"), static_cast<int32_t>(shape.of("bits")), 0, 255, quantize::Rounding::stochastic};
-  Contest encode = begin_contest(shape, "encode", n), decode = begin_contest(shape, "decode", n);
-  {
-    const int images = encode.input("images", p.count), message = encode.exact_output("message", 4 * p.message_words());
-    add_codec<quantize::ImageLevelsEncode>(
-        encode, [=](Contest& c) { fill_image(c.before<uint8_t>(images)); },
-        [=](const Addresses& at) { return quantize::ImageLevelsEncode{p, kDraws, at.at<uint8_t>(images), at.at<uint32_t>(message)}; });
-  }
-  {
-    const int message = decode.input("message", 4 * p.message_words()), images = decode.exact_output("images", p.count);
-    const auto fill = [=](Contest& c) {
-      std::vector<uint8_t> before(static_cast<std::size_t>(p.count));
-      fill_image(before);
-      quantize::run_ref(quantize::ImageLevelsEncode{p, kDraws, before.data(), c.before<uint32_t>(message).data()});
-    };
-    add_codec<quantize::ImageLevelsToBytes>(decode, fill, [=](const Addresses& at) {
-      return quantize::ImageLevelsToBytes{p, at.at<uint32_t>(message), at.at<uint8_t>(images)};
-    });
-  }
-  return {encode, decode};
-}
-
-// Every other image mirrored, and cropped out of a frame of four pixels. The host changes a batch where it lies.
-std::vector<Contest> augment_contests(const Shape& shape, int64_t n) {
-  const augment::Problem p{shape.of("h"), shape.of("w"), shape.of("bytes")};
-  const int64_t bytes = n * p.image_bytes();
-  Contest contest = begin_contest(shape, "forward", n);
-  const int images = contest.input("images", bytes), changes = contest.input("changes", n * static_cast<int64_t>(sizeof(augment::Change))),
-            out = contest.exact_output("out", bytes);
-  contest.fill = [=](Contest& c) {
-    for (std::size_t i = 0; i < static_cast<std::size_t>(bytes); ++i) c.before<uint8_t>(images)[i] = static_cast<uint8_t>(i * 89 % 251);
-    for (int32_t i = 0; i < n; ++i) c.before<augment::Change>(changes)[static_cast<std::size_t>(i)] = {i % 2, i % 9 - 4, (i + 3) % 9 - 4};
-    augment::augment_ref(p, n, c.before<uint8_t>(images).data(), c.before<augment::Change>(changes).data(), c.want<uint8_t>(out).data());
-  };
-  contest.on_host("own", "copy, in place", [=](const Addresses& at) {
-    std::copy_n(at.at<uint8_t>(images), bytes, at.at<uint8_t>(out));
-    augment::augment_host(p, n, at.at<augment::Change>(changes), at.at<uint8_t>(out));
-  });
-  contest.on_device<augment::Augment>(augment::augment_versions(), [=](const Addresses& at) {
-    return augment::Augment{p, n, at.at<uint8_t>(images), at.at<augment::Change>(changes), at.at<uint8_t>(out)};
-  });
-  return {contest};
-}
+const ContestTable kCodecContests = {{"qsgd", qsgd_contests},       {"scaled_sign", scaled_sign_contests},
+                                     {"ternary", ternary_contests}, {"image_levels", image_levels_contests},
+                                     {"top_k", top_k_contests},     {"random_k", random_k_contests},
+                                     {"sparse", sparse_contests}};
 
 }  // namespace skewbench::bench_kernels

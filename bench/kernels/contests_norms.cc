@@ -1,6 +1,4 @@
-// Normalisations, forward and backward; batch norm's with given statistics, too.
-#include <fmt/format.h>
-
+// Contests of the normalisations. Backward passes get their y and statistics from the reference's forward pass.
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
 #include "kernels/batch_norm/batch_norm.h"
@@ -12,310 +10,184 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-Contest group_norm_forward(const Shape& shape, const group_norm::Problem& p, int64_t n) {
-  Contest contest = begin_contest(shape, "forward", n);
-  const int64_t size = 4 * n * p.pixels * p.c, groups = 4 * n * p.groups;
-  const int x = contest.input("x", size), gamma = contest.input("gamma", 4 * p.c), beta = contest.input("beta", 4 * p.c),
-            residual = contest.input("residual", p.add ? size : 0), y = contest.output("y", size, sum_tolerance(1)),
-            mean = contest.output("mean", groups, sum_tolerance(p.pixels * p.c / p.groups)),
-            rstd = contest.output("rstd", groups, kRoundings);
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(beta, 3), c.normals(residual, 4);
-    group_norm::forward_ref<float>(p, n, c.before(x).data(), c.before(gamma).data(), c.before(beta).data(), c.before(residual).data(),
-                                   c.want(y).data(), c.want(mean).data(), c.want(rstd).data());
-  };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    group_norm::forward_host(p, n, at.at(x), at.at(gamma), at.at(beta), at.at(residual), at.at(y), at.at(mean), at.at(rstd));
-  });
-  contest.on_device<group_norm::Forward>(group_norm::forward_versions(), [=](const Addresses& at) {
-    return group_norm::Forward{p, n, at.at(x), at.at(gamma), at.at(beta), at.at(residual), at.at(y), at.at(mean), at.at(rstd)};
-  });
-  return contest;
+std::vector<float> zeros(int64_t count) { return std::vector<float>(static_cast<std::size_t>(count)); }
+
+void make_positive(const float* variance, int64_t count) {
+  for (int64_t i = 0; i < count; ++i) writable(variance)[i] = 0.5f + variance[i] * variance[i];
 }
 
-Contest group_norm_backward(const Shape& shape, const group_norm::Problem& p, int64_t n) {
-  Contest contest = begin_contest(shape, "backward", n);
-  const int64_t size = 4 * n * p.pixels * p.c, groups = 4 * n * p.groups, parameters = p.affine ? 4 * p.c : 0;
-  const int x = contest.input("x", size), y = contest.input("y", size), dy = contest.input("dy", size),
-            gamma = contest.input("gamma", 4 * p.c), mean = contest.input("mean", groups), rstd = contest.input("rstd", groups),
-            dx = contest.output("dx", size, sum_tolerance(4)), dresidual = contest.output("dresidual", p.add ? size : 0, kRoundings),
-            dgamma = contest.output("dgamma", parameters, sum_tolerance(n * p.pixels)),
-            dbeta = contest.output("dbeta", parameters, sum_tolerance(n * p.pixels));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(dy, 3);
-    std::vector<float> beta(static_cast<std::size_t>(p.c)), residual(c.before(x).size());
-    group_norm::forward_ref<float>(p, n, c.before(x).data(), c.before(gamma).data(), beta.data(), residual.data(), c.before(y).data(),
-                                   c.before(mean).data(), c.before(rstd).data());
-    group_norm::backward_ref<float>(p, n, c.before(x).data(), c.before(y).data(), c.before(dy).data(), c.before(gamma).data(),
-                                    c.before(mean).data(), c.before(rstd).data(), c.want(dx).data(),
-                                    p.add ? c.want(dresidual).data() : nullptr, p.affine ? c.want(dgamma).data() : nullptr,
-                                    p.affine ? c.want(dbeta).data() : nullptr);
+void group_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+  using namespace group_norm;
+  const Problem p{s.of("pixels"), s.of("c"), s.of("groups"), 1e-5f, s.of("affine") == 1, s.of("relu") == 1, s.of("add") == 1};
+  const int64_t size = n * p.pixels * p.c, groups = n * p.groups, residual = p.add ? size : 0, parameters = p.affine ? p.c : 0;
+  contests.add("forward", [=](Arrays& a) {
+    return Forward{p,
+                   n,
+                   a.in("x", size),
+                   a.in("gamma", p.c),
+                   a.in("beta", p.c),
+                   a.in("residual", residual),
+                   a.out("y", size, sum_tolerance(1)),
+                   a.out("mean", groups, sum_tolerance(size / groups)),
+                   a.out("rstd", groups, kRoundings)};
+  });
+  const auto backward = [=](Arrays& a) {
+    return Backward{p,
+                    n,
+                    a.in("x", size),
+                    a.in("y", size),
+                    a.in("dy", size),
+                    a.in("gamma", p.c),
+                    a.in("mean", groups),
+                    a.in("rstd", groups),
+                    a.out("dx", size, sum_tolerance(4)),
+                    a.out("dresidual", residual, kRoundings),
+                    a.out("dgamma", parameters, sum_tolerance(n * p.pixels)),
+                    a.out("dbeta", parameters, sum_tolerance(n * p.pixels))};
   };
-  const auto wanted = [=](const Addresses& at, int array, bool is_wanted) { return is_wanted ? at.at(array) : nullptr; };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    group_norm::backward_host(p, n, at.at(x), at.at(y), at.at(dy), at.at(gamma), at.at(mean), at.at(rstd), at.at(dx),
-                              wanted(at, dresidual, p.add), wanted(at, dgamma, p.affine), wanted(at, dbeta, p.affine));
+  contests.add("backward", backward, [](const Backward& a) {
+    const auto zero = zeros(a.size());
+    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zero.data(), zero.data(), writable(a.y), writable(a.mean), writable(a.rstd)});
   });
-  contest.on_device<group_norm::Backward>(group_norm::backward_versions(), [=](const Addresses& at) {
-    return group_norm::Backward{p,
-                                n,
-                                at.at(x),
-                                at.at(y),
-                                at.at(dy),
-                                at.at(gamma),
-                                at.at(mean),
-                                at.at(rstd),
-                                at.at(dx),
-                                wanted(at, dresidual, p.add),
-                                wanted(at, dgamma, p.affine),
-                                wanted(at, dbeta, p.affine)};
-  });
-  return contest;
 }
 
-Contest batch_norm_forward(const Shape& shape, const batch_norm::Problem& p, int64_t rows, int64_t n) {
-  Contest contest = begin_contest(shape, "forward", n);
-  const int64_t size = 4 * rows * p.c, channels = 4 * p.c;
-  const int x = contest.input("x", size), gamma = contest.input("gamma", channels), beta = contest.input("beta", channels),
-            y = contest.output("y", size, sum_tolerance(4)), mean = contest.output("mean", channels, sum_tolerance(rows)),
-            variance = contest.output("variance", channels, sum_tolerance(rows));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(beta, 3);
-    batch_norm::forward_training_ref<float>(p, rows, c.before(x).data(), c.before(gamma).data(), c.before(beta).data(), c.want(y).data(),
-                                            c.want(mean).data(), c.want(variance).data());
+void batch_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+  using namespace batch_norm;
+  const Problem p{.c = s.of("c"), .relu = s.of("relu") == 1};
+  const int64_t rows = n * s.of("pixels"), size = rows * p.c;
+  const double column_sum = sum_tolerance(rows);
+  const auto forward = [=](Arrays& a) {
+    return ForwardTraining{p,
+                           rows,
+                           a.in("x", size),
+                           a.in("gamma", p.c),
+                           a.in("beta", p.c),
+                           nullptr,
+                           a.out("y", size, sum_tolerance(4)),
+                           a.out("mean", p.c, column_sum),
+                           a.out("variance", p.c, column_sum)};
   };
-  contest.on_host("onednn", "batch_normalization",
-                  onednn::batch_norm(rows, p.c, static_cast<float>(p.eps), p.relu, x, gamma, beta, y, mean, variance));
-  // Its y has the error of its statistics, which oneDNN 2.6 adds in float32: 6e-5 at 1.6 million rows.
-  contest.contestants.back().least_tolerance = sum_tolerance(rows);
-  contest.on_host("own", "", [=](const Addresses& at) {
-    batch_norm::forward_training_host(p, rows, at.at(x), at.at(gamma), at.at(beta), at.at(y), at.at(mean), at.at(variance));
-  });
-  contest.on_device<batch_norm::ForwardTraining>(batch_norm::forward_training_versions(), [=](const Addresses& at) {
-    return batch_norm::ForwardTraining{p, rows, at.at(x), at.at(gamma), at.at(beta), nullptr, at.at(y), at.at(mean), at.at(variance)};
-  });
-  return contest;
+  // oneDNN 2.6 sums the statistics in float32, and y inherits their error: 6e-5 at 1.6 million rows.
+  contests.add("forward", forward)
+      .add_onednn("batch_normalization", onednn::batch_norm(rows, p.c, static_cast<float>(p.eps), p.relu))
+      .least_tolerance = column_sum;
+  // The given statistics differ from the batch's, which exposes a version that uses the wrong ones.
+  const auto inference = [=](Arrays& a) {
+    return ForwardInference{p,
+                            rows,
+                            a.in("x", size),
+                            a.in("mean", p.c),
+                            a.in("variance", p.c),
+                            a.in("gamma", p.c),
+                            a.in("beta", p.c),
+                            nullptr,
+                            a.out("y", size, sum_tolerance(4))};
+  };
+  contests.add("inference", inference, [](const ForwardInference& a) { make_positive(a.variance, a.problem.c); });
+  for (const bool frozen : {false, true}) {
+    const auto backward = [=](Arrays& a) {
+      return Backward{p,
+                      rows,
+                      a.in("x", size),
+                      a.in("y", size),
+                      a.in("dy", size),
+                      a.in("mean", p.c),
+                      a.in("variance", p.c),
+                      a.in("gamma", p.c),
+                      a.out("dx", size, frozen ? kRoundings : sum_tolerance(4)),
+                      nullptr,
+                      a.out("dgamma", p.c, column_sum),
+                      a.out("dbeta", p.c, column_sum),
+                      frozen};
+    };
+    contests.add(frozen ? "backward_frozen" : "backward", backward, [](const Backward& a) {
+      const auto beta = zeros(a.problem.c);
+      float* const y = writable(a.y);
+      make_positive(a.variance, a.problem.c);
+      if (a.frozen) run_ref(ForwardInference{a.problem, a.rows, a.x, a.mean, a.variance, a.gamma, beta.data(), nullptr, y});
+      else run_ref(ForwardTraining{a.problem, a.rows, a.x, a.gamma, beta.data(), nullptr, y, writable(a.mean), writable(a.variance)});
+    });
+  }
 }
 
-Contest batch_norm_backward(const Shape& shape, const batch_norm::Problem& p, int64_t rows, int64_t n) {
-  Contest contest = begin_contest(shape, "backward", n);
-  const int64_t size = 4 * rows * p.c, channels = 4 * p.c;
-  const int x = contest.input("x", size), y = contest.input("y", size), dy = contest.input("dy", size),
-            mean = contest.input("mean", channels), variance = contest.input("variance", channels),
-            gamma = contest.input("gamma", channels), dx = contest.output("dx", size, sum_tolerance(4)),
-            dgamma = contest.output("dgamma", channels, sum_tolerance(rows)),
-            dbeta = contest.output("dbeta", channels, sum_tolerance(rows));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(dy, 3);
-    const std::vector<float> beta(static_cast<std::size_t>(p.c));
-    batch_norm::forward_training_ref<float>(p, rows, c.before(x).data(), c.before(gamma).data(), beta.data(), c.before(y).data(),
-                                            c.before(mean).data(), c.before(variance).data());
-    batch_norm::backward_training_ref<float>(p, rows, c.before(x).data(), c.before(y).data(), c.before(dy).data(), c.before(mean).data(),
-                                             c.before(variance).data(), c.before(gamma).data(), c.want(dx).data(), c.want(dgamma).data(),
-                                             c.want(dbeta).data());
+void renormalise_contests(Contests& contests, const Shape& s, int64_t n) {
+  if (n != 1) return;  // independent of the batch size
+  const int64_t c = s.of("c");
+  const auto forward = [=](Arrays& a) {
+    return batch_norm::Renormalise{c,
+                                   1e-5,
+                                   {4, 6},
+                                   a.in("mean", c),
+                                   a.in("variance", c),
+                                   a.in("running_mean", c),
+                                   a.in("running_variance", c),
+                                   a.in("gamma", c),
+                                   a.in("beta", c),
+                                   a.out("r", c, kRoundings),
+                                   a.out("d", c, kRoundings),
+                                   a.out("scale", c, kRoundings),
+                                   a.out("shift", c, kRoundings)};
   };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    batch_norm::backward_training_host(p, rows, at.at(x), at.at(y), at.at(dy), at.at(mean), at.at(variance), at.at(gamma), at.at(dx),
-                                       at.at(dgamma), at.at(dbeta));
+  contests.add("forward", forward, [](const auto& a) { make_positive(a.variance, a.c), make_positive(a.running_variance, a.c); });
+  contests.add("backward", [=](Arrays& a) {
+    return batch_norm::RenormaliseBackward{
+        c, a.in("r", c), a.in("d", c), a.in("dscale", c), a.in("dshift", c), a.out("dgamma", c, kRoundings)};
   });
-  contest.on_device<batch_norm::Backward>(batch_norm::backward_training_versions(), [=](const Addresses& at) {
-    return batch_norm::Backward{p,         rows,    at.at(x),      at.at(y),    at.at(dy), at.at(mean), at.at(variance), at.at(gamma),
-                                at.at(dx), nullptr, at.at(dgamma), at.at(dbeta)};
-  });
-  return contest;
 }
 
-// Statistics are not the batch's, so that a version which took those would be seen.
-Contest batch_norm_inference(const Shape& shape, const batch_norm::Problem& p, int64_t rows, int64_t n) {
-  Contest contest = begin_contest(shape, "inference", n);
-  const int64_t size = 4 * rows * p.c, channels = 4 * p.c;
-  const int x = contest.input("x", size), mean = contest.input("mean", channels), variance = contest.input("variance", channels),
-            gamma = contest.input("gamma", channels), beta = contest.input("beta", channels),
-            y = contest.output("y", size, sum_tolerance(4));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(beta, 3), c.normals(mean, 4), c.normals(variance, 5);
-    for (float& value : c.before(variance)) value = 0.5f + value * value;
-    batch_norm::forward_inference_ref<float>(p, rows, c.before(x).data(), c.before(mean).data(), c.before(variance).data(),
-                                             c.before(gamma).data(), c.before(beta).data(), c.want(y).data());
+void evo_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+  using namespace evo_norm;
+  const Problem p{s.of("pixels"), s.of("c"), s.of("groups")};
+  const int64_t size = n * p.pixels * p.c, groups = n * p.groups;
+  contests.add("forward", [=](Arrays& a) {
+    return Forward{p,
+                   n,
+                   a.in("x", size),
+                   a.in("gamma", p.c),
+                   a.in("beta", p.c),
+                   a.out("y", size, kRoundings),
+                   a.out("mean", groups, sum_tolerance(p.group_size())),
+                   a.out("rstd", groups, kRoundings)};
+  });
+  const auto backward = [=](Arrays& a) {
+    return Backward{p,
+                    n,
+                    a.in("x", size),
+                    a.in("dy", size),
+                    a.in("gamma", p.c),
+                    a.in("mean", groups),
+                    a.in("rstd", groups),
+                    a.out("dx", size, sum_tolerance(4)),
+                    a.out("dgamma", p.c, sum_tolerance(n * p.pixels)),
+                    a.out("dbeta", p.c, sum_tolerance(n * p.pixels))};
   };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    batch_norm::forward_inference_host(p, rows, at.at(x), at.at(mean), at.at(variance), at.at(gamma), at.at(beta), at.at(y));
+  contests.add("backward", backward, [](const Backward& a) {
+    run_ref(Forward{a.problem, a.n, a.x, a.gamma, zeros(a.problem.c).data(), zeros(a.size()).data(), writable(a.mean), writable(a.rstd)});
   });
-  contest.on_device<batch_norm::ForwardInference>(batch_norm::forward_inference_versions(), [=](const Addresses& at) {
-    return batch_norm::ForwardInference{p, rows, at.at(x), at.at(mean), at.at(variance), at.at(gamma), at.at(beta), nullptr, at.at(y)};
-  });
-  return contest;
 }
 
-Contest batch_norm_backward_frozen(const Shape& shape, const batch_norm::Problem& p, int64_t rows, int64_t n) {
-  Contest contest = begin_contest(shape, "backward_frozen", n);
-  const int64_t size = 4 * rows * p.c, channels = 4 * p.c;
-  const int x = contest.input("x", size), y = contest.input("y", size), dy = contest.input("dy", size),
-            mean = contest.input("mean", channels), variance = contest.input("variance", channels),
-            gamma = contest.input("gamma", channels), dx = contest.output("dx", size, kRoundings),
-            dgamma = contest.output("dgamma", channels, sum_tolerance(rows)),
-            dbeta = contest.output("dbeta", channels, sum_tolerance(rows));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(dy, 3), c.normals(mean, 4), c.normals(variance, 5);
-    for (float& value : c.before(variance)) value = 0.5f + value * value;
-    const std::vector<float> beta(static_cast<std::size_t>(p.c));
-    batch_norm::forward_inference_ref<float>(p, rows, c.before(x).data(), c.before(mean).data(), c.before(variance).data(),
-                                             c.before(gamma).data(), beta.data(), c.before(y).data());
-    batch_norm::backward_frozen_ref<float>(p, rows, c.before(x).data(), c.before(y).data(), c.before(dy).data(), c.before(mean).data(),
-                                           c.before(variance).data(), c.before(gamma).data(), c.want(dx).data(), c.want(dgamma).data(),
-                                           c.want(dbeta).data());
+void local_response_norm_contests(Contests& contests, const Shape& s, int64_t n) {
+  using namespace local_response_norm;
+  const Problem p{.h = 1, .w = s.of("pixels"), .c = s.of("c"), .size = s.of("region")};
+  const int64_t size = n * p.w * p.c;
+  // oneDNN does not write `scale`: its backward pass has its own format.
+  const auto forward = [=](Arrays& a) {
+    return Forward{p, n, a.in("x", size), a.out("y", size, kRoundings), a.unchecked_out("scale", size)};
   };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    batch_norm::backward_frozen_host(p, rows, at.at(x), at.at(y), at.at(dy), at.at(mean), at.at(variance), at.at(gamma), at.at(dx),
-                                     at.at(dgamma), at.at(dbeta));
-  });
-  contest.on_device<batch_norm::Backward>(batch_norm::backward_frozen_versions(), [=](const Addresses& at) {
-    return batch_norm::Backward{p,         rows,    at.at(x),      at.at(y),    at.at(dy), at.at(mean), at.at(variance), at.at(gamma),
-                                at.at(dx), nullptr, at.at(dgamma), at.at(dbeta)};
-  });
-  return contest;
-}
-
-Contest evo_norm_forward(const Shape& shape, const evo_norm::Problem& p, int64_t n) {
-  Contest contest = begin_contest(shape, "forward", n);
-  const int64_t size = 4 * n * p.pixels * p.c, groups = 4 * n * p.groups;
-  const int x = contest.input("x", size), gamma = contest.input("gamma", 4 * p.c), beta = contest.input("beta", 4 * p.c),
-            y = contest.output("y", size, kRoundings), mean = contest.output("mean", groups, sum_tolerance(p.group_size())),
-            rstd = contest.output("rstd", groups, kRoundings);
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(beta, 3);
-    evo_norm::forward_ref<float>(p, n, c.before(x).data(), c.before(gamma).data(), c.before(beta).data(), c.want(y).data(),
-                                 c.want(mean).data(), c.want(rstd).data());
+  contests.add("forward", forward).add_onednn("lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta));
+  const auto backward = [=](Arrays& a) {
+    return Backward{
+        p, n, a.in("x", size), a.in("y", size), a.in("scale", size), a.in("dy", size), a.out("dx", size, sum_tolerance(p.size))};
   };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    evo_norm::forward_host(p, n, at.at(x), at.at(gamma), at.at(beta), at.at(y), at.at(mean), at.at(rstd));
-  });
-  contest.on_device<evo_norm::Forward>(evo_norm::forward_versions(), [=](const Addresses& at) {
-    return evo_norm::Forward{p, n, at.at(x), at.at(gamma), at.at(beta), at.at(y), at.at(mean), at.at(rstd)};
-  });
-  return contest;
-}
-
-Contest evo_norm_backward(const Shape& shape, const evo_norm::Problem& p, int64_t n) {
-  Contest contest = begin_contest(shape, "backward", n);
-  const int64_t size = 4 * n * p.pixels * p.c, groups = 4 * n * p.groups;
-  const int x = contest.input("x", size), dy = contest.input("dy", size), gamma = contest.input("gamma", 4 * p.c),
-            mean = contest.input("mean", groups), rstd = contest.input("rstd", groups), dx = contest.output("dx", size, sum_tolerance(4)),
-            dgamma = contest.output("dgamma", 4 * p.c, sum_tolerance(n * p.pixels)),
-            dbeta = contest.output("dbeta", 4 * p.c, sum_tolerance(n * p.pixels));
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1), c.normals(gamma, 2), c.normals(dy, 3);
-    const std::vector<float> beta(static_cast<std::size_t>(p.c));
-    std::vector<float> y(c.before(x).size());
-    evo_norm::forward_ref<float>(p, n, c.before(x).data(), c.before(gamma).data(), beta.data(), y.data(), c.before(mean).data(),
-                                 c.before(rstd).data());
-    evo_norm::backward_ref<float>(p, n, c.before(x).data(), c.before(dy).data(), c.before(gamma).data(), c.before(mean).data(),
-                                  c.before(rstd).data(), c.want(dx).data(), c.want(dgamma).data(), c.want(dbeta).data());
-  };
-  contest.on_host("own", "", [=](const Addresses& at) {
-    evo_norm::backward_host(p, n, at.at(x), at.at(dy), at.at(gamma), at.at(mean), at.at(rstd), at.at(dx), at.at(dgamma), at.at(dbeta));
-  });
-  contest.on_device<evo_norm::Backward>(evo_norm::backward_versions(), [=](const Addresses& at) {
-    return evo_norm::Backward{p, n, at.at(x), at.at(dy), at.at(gamma), at.at(mean), at.at(rstd), at.at(dx), at.at(dgamma), at.at(dbeta)};
-  });
-  return contest;
+  contests.add("backward", backward, [](const Backward& a) { run_ref(Forward{a.problem, a.n, a.x, writable(a.y), writable(a.scale)}); });
 }
 
 }  // namespace
 
-std::vector<Contest> group_norm_contests(const Shape& s, int64_t n) {
-  const group_norm::Problem p{.pixels = s.of("pixels"),
-                              .c = s.of("c"),
-                              .groups = s.of("groups"),
-                              .affine = s.of("affine") == 1,
-                              .relu = s.of("relu") == 1,
-                              .add = s.of("add") == 1};
-  return {group_norm_forward(s, p, n), group_norm_backward(s, p, n)};
-}
-
-std::vector<Contest> batch_norm_contests(const Shape& s, int64_t n) {
-  const batch_norm::Problem p{.c = s.of("c"), .relu = s.of("relu") == 1};
-  const int64_t rows = n * s.of("pixels");
-  return {batch_norm_forward(s, p, rows, n), batch_norm_inference(s, p, rows, n), batch_norm_backward(s, p, rows, n),
-          batch_norm_backward_frozen(s, p, rows, n)};
-}
-
-// A few numbers a channel, whatever the batch. The host has the reference alone.
-std::vector<Contest> renormalise_contests(const Shape& shape, int64_t n) {
-  if (n != 1) return {};
-  const int64_t channels = shape.of("c");
-  const batch_norm::RenormLimits limits{4, 6};
-  Contest forward = begin_contest(shape, "forward", n);
-  int in[6], out[4];
-  for (int i = 0; i < 6; ++i) in[i] = forward.input(fmt::format("in{}", i), 4 * channels);
-  for (int i = 0; i < 4; ++i) out[i] = forward.output(fmt::format("out{}", i), 4 * channels, kRoundings);
-  const auto call = [=](const auto& run, const auto& before, const auto& written) {
-    return run(channels, 1e-5, limits, before(in[0]), before(in[1]), before(in[2]), before(in[3]), before(in[4]), before(in[5]),
-               written(out[0]), written(out[1]), written(out[2]), written(out[3]));
-  };
-  forward.fill = [=](Contest& c) {
-    for (int i = 0; i < 6; ++i) c.normals(in[i], static_cast<uint32_t>(i));
-    for (const int variance : {in[1], in[3]})
-      for (float& value : c.before(variance)) value = 0.5f + value * value;
-    call(batch_norm::renormalise_ref<float>, [&](int i) { return c.before(i).data(); }, [&](int i) { return c.want(i).data(); });
-  };
-  forward.on_device<batch_norm::Renormalise>(batch_norm::renormalise_versions(), [=](const Addresses& at) {
-    const auto address = [&](int i) { return at.at(i); };
-    return call([](auto... a) { return batch_norm::Renormalise{a...}; }, address, address);
-  });
-  Contest backward = begin_contest(shape, "backward", n);
-  int given[4];
-  for (int i = 0; i < 4; ++i) given[i] = backward.input(fmt::format("in{}", i), 4 * channels);
-  const int dgamma = backward.output("dgamma", 4 * channels, kRoundings);
-  backward.fill = [=](Contest& c) {
-    for (int i = 0; i < 4; ++i) c.normals(given[i], static_cast<uint32_t>(i));
-    batch_norm::renormalise_backward_ref<float>(channels, c.before(given[0]).data(), c.before(given[1]).data(), c.before(given[2]).data(),
-                                                c.before(given[3]).data(), c.want(dgamma).data());
-  };
-  backward.on_device<batch_norm::RenormaliseBackward>(batch_norm::renormalise_backward_versions(), [=](const Addresses& at) {
-    return batch_norm::RenormaliseBackward{channels, at.at(given[0]), at.at(given[1]), at.at(given[2]), at.at(given[3]), at.at(dgamma)};
-  });
-  return {forward, backward};
-}
-
-std::vector<Contest> evo_norm_contests(const Shape& s, int64_t n) {
-  const evo_norm::Problem p{.pixels = s.of("pixels"), .c = s.of("c"), .groups = s.of("groups")};
-  return {evo_norm_forward(s, p, n), evo_norm_backward(s, p, n)};
-}
-
-std::vector<Contest> local_response_norm_contests(const Shape& s, int64_t n) {
-  namespace lrn = local_response_norm;
-  const lrn::Problem p{.h = 1, .w = s.of("pixels"), .c = s.of("c"), .size = s.of("region")};
-  const int64_t size = 4 * n * p.w * p.c;
-  Contest forward = begin_contest(s, "forward", n), backward = begin_contest(s, "backward", n);
-  {
-    const int x = forward.input("x", size), y = forward.output("y", size, kRoundings), scale = forward.output("scale", size, kRoundings);
-    forward.fill = [=](Contest& c) {
-      c.normals(x, 1);
-      lrn::forward_ref<float>(p, n, c.before(x).data(), c.want(y).data(), c.want(scale).data());
-      c.arrays[static_cast<std::size_t>(scale)].want.clear();  // oneDNN has a form of its own for the backward pass
-    };
-    forward.on_host("onednn", "lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta, x, y));
-    forward.on_host("own", "", [=](const Addresses& at) { lrn::forward_host(p, n, at.at(x), at.at(y), at.at(scale)); });
-    forward.on_device<lrn::Forward>(lrn::forward_versions(),
-                                    [=](const Addresses& at) { return lrn::Forward{p, n, at.at(x), at.at(y), at.at(scale)}; });
-  }
-  {
-    const int x = backward.input("x", size), y = backward.input("y", size), scale = backward.input("scale", size),
-              dy = backward.input("dy", size), dx = backward.output("dx", size, sum_tolerance(p.size));
-    backward.fill = [=](Contest& c) {
-      c.normals(x, 1), c.normals(dy, 2);
-      lrn::forward_ref<float>(p, n, c.before(x).data(), c.before(y).data(), c.before(scale).data());
-      lrn::backward_ref<float>(p, n, c.before(x).data(), c.before(y).data(), c.before(scale).data(), c.before(dy).data(),
-                               c.want(dx).data());
-    };
-    backward.on_host("own", "",
-                     [=](const Addresses& at) { lrn::backward_host(p, n, at.at(x), at.at(y), at.at(scale), at.at(dy), at.at(dx)); });
-    backward.on_device<lrn::Backward>(lrn::backward_versions(), [=](const Addresses& at) {
-      return lrn::Backward{p, n, at.at(x), at.at(y), at.at(scale), at.at(dy), at.at(dx)};
-    });
-  }
-  return {forward, backward};
-}
+const ContestTable kNormContests = {{"group_norm", group_norm_contests},
+                                    {"batch_norm", batch_norm_contests},
+                                    {"renormalise", renormalise_contests},
+                                    {"evo_norm", evo_norm_contests},
+                                    {"local_response_norm", local_response_norm_contests}};
 
 }  // namespace skewbench::bench_kernels

@@ -11,29 +11,29 @@ extern bool counts_launches __attribute__((weak));
 namespace skewbench::bench_kernels {
 namespace {
 
-std::vector<LaunchCount> heard;  // on_launch takes a plain function
+std::vector<LaunchCount> recorded;  // on_launch takes a plain function
 
-void hear(const cuda_on_cpu::LaunchReport& launch) {
+void record(const cuda_on_cpu::LaunchReport& launch) {
   const auto volume = [](const uint32_t(&size)[3]) { return static_cast<int64_t>(size[0]) * size[1] * size[2]; };
-  heard.push_back({launch.kernel, volume(launch.grid), volume(launch.block), launch.dynamic_shared_bytes,
-                   static_cast<int64_t>(launch.counts.instructions), static_cast<int64_t>(launch.counts.global_bytes_read),
-                   static_cast<int64_t>(launch.counts.global_bytes_written)});
+  recorded.push_back({launch.kernel, volume(launch.grid), volume(launch.block), launch.dynamic_shared_bytes,
+                      static_cast<int64_t>(launch.counts.instructions), static_cast<int64_t>(launch.counts.global_bytes_read),
+                      static_cast<int64_t>(launch.counts.global_bytes_written)});
 }
 
 }  // namespace
 
 std::vector<LaunchCount> count_launches(const std::function<void()>& call) {
-  heard.clear();
+  recorded.clear();
   if (&cuda_on_cpu::on_launch == nullptr || &cuda_on_cpu::counts_launches == nullptr) {
     call();
     return {};
   }
-  cuda_on_cpu::on_launch = hear;
+  cuda_on_cpu::on_launch = record;
   cuda_on_cpu::counts_launches = true;
   call();
   cuda_on_cpu::counts_launches = false;
   cuda_on_cpu::on_launch = nullptr;
-  return heard;
+  return recorded;
 }
 
 }  // namespace skewbench::bench_kernels

@@ -1,4 +1,4 @@
-// What kernels/cuda_on_cpu counts while it executes translated kernels. In a program with NVIDIA's runtime: nothing.
+// Reads the counters of kernels/cuda_on_cpu. Programs linked with NVIDIA's runtime get no counts.
 #pragma once
 
 #include <functional>
@@ -8,7 +8,7 @@
 
 namespace skewbench::bench_kernels {
 
-/// The launches of call(), with the instructions that their threads executed and the bytes that they asked for.
+/// Runs call() and returns the executed instructions and requested bytes of each launch.
 std::vector<LaunchCount> count_launches(const std::function<void()>& call);
 
 }  // namespace skewbench::bench_kernels

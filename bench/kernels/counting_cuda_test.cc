@@ -1,4 +1,4 @@
-// What translated kernels count, where the numbers can be worked out by hand.
+// Checks the counters of translated kernels against hand-computed values.
 #include "bench/kernels/counting.h"
 
 #include "kernels/elementwise/elementwise.h"
@@ -34,7 +34,7 @@ TEST(CountingCuda, BytesOfAReluAreItsArrays) {
   }
 }
 
-// Every thread executes its share of the code: four elements at once are fewer instructions, more elements are more.
+// Instructions grow with the element count and shrink with vectorisation.
 TEST(CountingCuda, InstructionsFollowTheWork) {
   NEEDS_DEVICE();
   if (!device::properties().is_on_cpu) GTEST_SKIP() << "a GPU counts nothing";
@@ -44,7 +44,7 @@ TEST(CountingCuda, InstructionsFollowTheWork) {
   EXPECT_LT(counts_of_relu(2, 4096)[0].instructions, many);
 }
 
-TEST(CountingCuda, NothingIsCountedUnasked) {
+TEST(CountingCuda, CountsResetBetweenCalls) {
   NEEDS_DEVICE();
   counts_of_relu(1, 100);
   EXPECT_TRUE(count_launches([] {}).empty());

@@ -8,7 +8,7 @@ namespace {
 
 constexpr int kBlock = 256, kRepetitions = 10;
 
-/// The best of several rates: amount() is done between two events and returns how much it was.
+/// Returns the best of several rates. amount() launches the work and returns its size.
 template <class Launch>
 double best_rate(Launch amount) {
   device::Event start, end;
@@ -35,7 +35,7 @@ Peaks device_peaks() {
   device::Array<double> distance(1);
   const squared_distance::Distance reading{count, a.data(), b.data(), distance.data()};
   Peaks peaks;
-  peaks.bytes_per_second =  // memory that has to turn round between reading and writing is ahead where it only reads
+  peaks.bytes_per_second =  // a read-only stream can be faster, because it avoids bus turnarounds
       std::max(best_rate([&] { return launch_triad(a.data(), b.data(), out.data(), count, nullptr), 12.0 * static_cast<double>(count); }),
                best_rate([&] { return squared_distance::launch<1>(reading, out.data(), nullptr), 8.0 * static_cast<double>(count); }));
   peaks.flops_per_second = best_rate([&] { return launch_fma(sums.data(), blocks, 4096, nullptr); });

@@ -22,13 +22,14 @@ struct Bound {
   std::vector<std::pair<int, int>> slots{};  // slot, array
 
   void bind(int argument, const memory::desc& desc, int array) { slots.emplace_back(plan.bind(argument, desc), array); }
+  void bind(int argument, const memory::desc& desc) { bind(argument, desc, static_cast<int>(slots.size())); }  // the next array
   void run(const Addresses& at) {
     for (const auto& [slot, array] : slots) plan.set(slot, at.at<void>(array));
     plan.execute("a benchmark");
   }
 };
 
-/// Made at the first call: listing the rows costs nothing.
+/// Creates the primitive on the first call, so listing rows is cheap.
 template <class Make>
 Call lazily(Make make) {
   return [make, bound = std::shared_ptr<Bound>()](const Addresses& at) mutable {
@@ -44,65 +45,66 @@ std::shared_ptr<Bound> make_bound(const Description& description) {
 
 }  // namespace
 
-Call relu(int64_t count, int x, int y) {
+Call relu(int64_t count) {
   return lazily([=] {
     auto bound = make_bound(describe<dnnl::eltwise_forward>(attributes(), dnnl::prop_kind::forward_training, dnnl::algorithm::eltwise_relu,
                                                             vector_of(count), since_3(vector_of(count)), 0.0f));
-    bound->bind(DNNL_ARG_SRC, vector_of(count), x);
-    bound->bind(DNNL_ARG_DST, vector_of(count), y);
+    bound->bind(DNNL_ARG_SRC, vector_of(count));
+    bound->bind(DNNL_ARG_DST, vector_of(count));
     return bound;
   });
 }
 
-Call add(int64_t count, int a, int b, int out) {
+Call add(int64_t count) {
   return lazily([=] {
     auto bound =
         make_bound(describe<dnnl::binary>(attributes(), dnnl::algorithm::binary_add, vector_of(count), vector_of(count), vector_of(count)));
-    bound->bind(DNNL_ARG_SRC_0, vector_of(count), a);
-    bound->bind(DNNL_ARG_SRC_1, vector_of(count), b);
-    bound->bind(DNNL_ARG_DST, vector_of(count), out);
+    bound->bind(DNNL_ARG_SRC_0, vector_of(count));
+    bound->bind(DNNL_ARG_SRC_1, vector_of(count));
+    bound->bind(DNNL_ARG_DST, vector_of(count));
     return bound;
   });
 }
 
-Call sum(int64_t count, std::vector<float> weights, std::vector<int> vectors, int out) {
+Call sum(int64_t count, std::vector<float> weights) {
   return lazily([=] {
     const std::vector<memory::desc> sources(weights.size(), vector_of(count));
     auto bound = make_bound(describe<dnnl::sum>(attributes(), vector_of(count), weights, sources));
-    for (std::size_t i = 0; i < vectors.size(); ++i) bound->bind(DNNL_ARG_MULTIPLE_SRC + static_cast<int>(i), vector_of(count), vectors[i]);
-    bound->bind(DNNL_ARG_DST, vector_of(count), out);
+    for (std::size_t i = 0; i < weights.size(); ++i) bound->bind(DNNL_ARG_MULTIPLE_SRC + static_cast<int>(i), vector_of(count));
+    bound->bind(DNNL_ARG_DST, vector_of(count));
     return bound;
   });
 }
 
-Call batch_norm(int64_t rows, int64_t c, float eps, bool relu, int x, int gamma, int beta, int y, int mean, int variance) {
+Call batch_norm(int64_t rows, int64_t c, float eps, bool relu) {
   return lazily([=] {
     auto flags = dnnl::normalization_flags::use_scale | dnnl::normalization_flags::use_shift;
     const auto rows_of = image(rows, c, 1, 1);
     auto bound = make_bound(describe<dnnl::batch_normalization_forward>(attributes(relu), dnnl::prop_kind::forward_training, rows_of,
                                                                         since_3(rows_of), eps, flags));
-    bound->bind(DNNL_ARG_SRC, rows_of, x);
-    bound->bind(DNNL_ARG_SCALE, vector_of(c), gamma);
-    bound->bind(DNNL_ARG_SHIFT, vector_of(c), beta);
-    bound->bind(DNNL_ARG_DST, rows_of, y);
-    bound->bind(DNNL_ARG_MEAN, vector_of(c), mean);
-    bound->bind(DNNL_ARG_VARIANCE, vector_of(c), variance);
+    bound->bind(DNNL_ARG_SRC, rows_of);
+    bound->bind(DNNL_ARG_SCALE, vector_of(c));
+    bound->bind(DNNL_ARG_SHIFT, vector_of(c));
+    bound->bind(DNNL_ARG_DST, rows_of);
+    bound->bind(DNNL_ARG_MEAN, vector_of(c));
+    bound->bind(DNNL_ARG_VARIANCE, vector_of(c));
     return bound;
   });
 }
 
-Call local_response_norm(int64_t n, int64_t h, int64_t w, int64_t c, int64_t size, float alpha, float beta, int x, int y) {
+Call local_response_norm(int64_t n, int64_t h, int64_t w, int64_t c, int64_t size, float alpha, float beta) {
   return lazily([=] {
     const auto all = image(n, c, h, w);
     auto bound = make_bound(describe<dnnl::lrn_forward>(attributes(), dnnl::prop_kind::forward_inference,
                                                         dnnl::algorithm::lrn_across_channels, all, since_3(all), size, alpha, beta, 1.0f));
-    bound->bind(DNNL_ARG_SRC, all, x);
-    bound->bind(DNNL_ARG_DST, all, y);
+    bound->bind(DNNL_ARG_SRC, all);
+    bound->bind(DNNL_ARG_DST, all);
     return bound;
   });
 }
 
-Call convolution(const conv2d::Problem& p, int64_t n, int x, int filter, int y) {
+Call convolution(const conv2d::Problem& p, int64_t n) {
+  static constexpr int x = 0, filter = 1, y = 2;
   struct Both {
     std::shared_ptr<Bound> reorder, product;
     std::vector<std::byte> laid_out;

@@ -1,57 +1,121 @@
-// The contests of each operation: who takes part, on which data, with which bound.
+// Builds the contests of an operation from one description of its arguments.
 #pragma once
 
-#include <span>
-#include <vector>
+#include <map>
 
 #include "bench/kernels/contest.h"
 #include "bench/kernels/shapes.h"
-#include "kernels/quantize/operation.h"
 
 namespace skewbench::bench_kernels {
 
-/// The contests of a line of a shape file, one a direction, for a batch. Throws where nobody knows the operation.
+/// Returns the contests for one line of a shape file and a batch size, one per direction. Throws for an unknown operation.
 std::vector<Contest> contests_of(const Shape& shape, int64_t n);
 
-// The operations; each NAME has a function NAME_contests(shape, n).
-// clang-format off
-#define OPERATIONS(X) \
-  X(relu) X(add) X(mix) X(sgd) X(pooling) X(softmax_cross_entropy) X(group_norm) X(batch_norm) X(local_response_norm) X(conv2d) \
-  X(linear) X(qsgd) X(scaled_sign) X(top_k) X(augment) X(evo_norm) X(image_to_real) X(ternary) X(image_levels) X(random_k) \
-  X(sparse) X(squared_distance) X(dropout) X(copy_channels) X(renormalise)
-// clang-format on
-#define DECLARE(name) std::vector<Contest> name##_contests(const Shape&, int64_t n);
-OPERATIONS(DECLARE)
-#undef DECLARE
-
-/// A contest without arrays.
-Contest begin_contest(const Shape& shape, const std::string& direction, int64_t n);
-
-/// What fills arrays whose results are to be exact: multiples of 1/16 in turn, and the bytes of an image.
-void fill_sixteenths(std::span<float> values, int64_t period = 97);
-void fill_image(std::span<uint8_t> bytes);
-
-/// Tolerance of a float32 sum of `length` products against one in double, relative to a typical sum: rounding errors add up like a
-/// random walk of sqrt(length) steps of half an epsilon; 32 times that.
+/// Relative tolerance of a float32 sum of `length` products: 32 times a random walk of `length` steps of half an epsilon.
 double sum_tolerance(int64_t length);
 
-inline constexpr double kRoundings = 16 * 1.2e-7;  ///< of a handful of roundings
+inline constexpr double kRoundings = 16 * 1.2e-7;  ///< tolerance for a handful of roundings
 
-/// An operation of kernels/quantize: `fill` gives the arrays their values from before, the reference computes what is wanted of outputs,
-/// and the host's loops and every CUDA version take part.
-template <class Arguments>
-void add_codec(Contest& contest, std::function<void(Contest&)> fill, std::function<Arguments(const Addresses&)> arguments) {
-  contest.fill = [=](Contest& c) {
-    fill(c);
-    std::vector<void*> at;
-    for (Array& array : c.arrays) {
-      if (array.is_written) array.want = array.before, array.want.resize(static_cast<std::size_t>(array.bytes));
-      at.push_back(array.is_written ? array.want.data() : array.before.data());
-    }
-    quantize::run_ref(arguments(Addresses(at)));
-  };
-  contest.on_host("own", "", [=](const Addresses& at) { quantize::run_host(arguments(at)); });
-  contest.on_device<Arguments>(quantize::versions<Arguments>(), arguments);
+/// Supplies the pointers of an argument struct. Each call describes the next array and returns its address, or null if it is empty.
+/// Counts are in elements. Float inputs start as standard normals, bytes as an image, and other types as zeros.
+class Arrays {
+ public:
+  explicit Arrays(const Addresses& addresses) : addresses_(addresses) {}
+
+  template <class T = float>
+  T* in(const char* name, int64_t count) {
+    return next<T>({.name = name,
+                    .content = std::is_same_v<T, float> ? Array::normals
+                               : sizeof(T) == 1         ? Array::image
+                                                        : Array::zeros},
+                   count);
+  }
+  float* out(const char* name, int64_t count, double tolerance) {
+    return next<float>({.name = name, .is_written = true, .tolerance = tolerance}, count);
+  }
+  float* in_out(const char* name, int64_t count, double tolerance) {
+    return next<float>({.name = name, .is_written = true, .tolerance = tolerance, .content = Array::normals}, count);
+  }
+  template <class T = float>
+  T* exact_out(const char* name, int64_t count) {
+    return next<T>({.name = name, .is_written = true, .is_exact = true}, count);
+  }
+  template <class T = float>
+  T* unchecked_out(const char* name, int64_t count) {
+    return next<T>({.name = name, .is_written = true, .is_checked = false}, count);
+  }
+
+  std::vector<Array> described;
+
+ private:
+  template <class T>
+  T* next(Array array, int64_t count) {
+    array.bytes = count * int64_t{sizeof(T)};
+    described.push_back(std::move(array));
+    return count == 0 ? nullptr : addresses_.at<T>(static_cast<int>(described.size()) - 1);
+  }
+  const Addresses& addresses_;
+};
+
+/// Gives a `prepare` function write access to an input.
+template <class T>
+T* writable(const T* input) {
+  return const_cast<T*>(input);
 }
+
+/// Collects the contests of one shape and batch size.
+struct Contests {
+  const Shape& shape;
+  int64_t n;
+  std::vector<Contest> all{};
+
+  /// Adds a contest between the host implementation, cuDNN and every CUDA version.
+  ///   describe(Arrays&)     returns the argument struct. It is kept, so it must capture by value.
+  ///   prepare(arguments)    optional: adjusts the generated inputs.
+  ///   reference(arguments)  optional: replaces run_ref().
+  template <class Describe, class Arguments = std::invoke_result_t<Describe, Arrays&>>
+  Contest& add(const char* direction, Describe describe, void (*prepare)(const std::type_identity_t<Arguments>&) = nullptr,
+               void (*reference)(const std::type_identity_t<Arguments>&) = nullptr) {
+    const Addresses placeholders;
+    Arrays arrays(placeholders);
+    const Arguments sizes = describe(arrays);
+    Contest& contest = begin(direction, arrays);
+    contest.bytes_read = sizes.bytes_read(), contest.bytes_written = sizes.bytes_written();
+    if constexpr (requires { sizes.flops(); }) contest.flops = sizes.flops();
+    contest.bind = [describe](Addresses& at) {
+      Arrays bound(at);
+      at.arguments = describe(bound);
+    };
+    contest.fill = [=](Contest& c) {
+      const Addresses inputs = c.generate_inputs();
+      if (prepare) prepare(inputs.as<Arguments>());
+      const Addresses outputs = c.allocate_expected();
+      reference ? reference(outputs.as<Arguments>()) : run_ref(outputs.as<Arguments>());
+    };
+    contest.on_host("own", "", [](const Addresses& at) {
+      const Arguments& arguments = at.as<Arguments>();
+      if constexpr (requires { arguments.plan; }) arguments.plan->parameters_changed();  // as in every training step
+      run_host(arguments);
+    });
+    const auto add_version = [&](const device::Version<Arguments>& version) {
+      Contestant& contestant = contest.on_device(version.number, version.idea);
+      contestant.why_not = version.why_not(sizes);
+      if (contestant.why_not.empty()) contestant.workspace_bytes = version.workspace_bytes(sizes);
+      contestant.run = [&version](const Addresses& at, device::Stream stream) {
+        version.launch(at.as<Arguments>(), at.workspace(), stream);
+      };
+    };
+    const auto versions = versions_of(sizes);
+    if (versions.vendor()) add_version(*versions.vendor());
+    for (const auto& version : versions) add_version(version);
+    return contest;
+  }
+
+  Contest& begin(const char* direction, const Arrays& arrays);
+};
+
+/// Maps an operation's name in the shape files to the function that adds its contests. Each contests_*.cc defines one table.
+using ContestTable = std::map<std::string, void (*)(Contests&, const Shape&, int64_t n)>;
+extern const ContestTable kProductContests, kNormContests, kElementwiseContests, kCodecContests;
 
 }  // namespace skewbench::bench_kernels

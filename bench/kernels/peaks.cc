@@ -10,10 +10,10 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-/// In place, every line that comes in goes out again, and both count. Reading alone uses one direction, and an output elsewhere is read
-/// before it is written, uncounted: copying and reading have half of this.
+/// Scales an array in place, so every cache line counts as both read and written. A read-only loop uses one direction, and a copy has an
+/// uncounted write-allocate read, so both reach half of this rate.
 double memory_peak() {
-  constexpr int64_t kPiece = 1 << 20;  // takes less than half a millisecond: some of them nobody disturbs
+  constexpr int64_t kPiece = 1 << 20;  // under 0.5 ms, so some pieces run undisturbed
   const int64_t count = round_up(2 * host_cache_bytes() / 4, kPiece);
   AlignedVector<float> array(static_cast<std::size_t>(count), 1.0f);
   float* const x = array.data();
@@ -24,7 +24,7 @@ double memory_peak() {
 #pragma omp simd
     for (int64_t i = 0; i < kPiece; ++i) from[i] *= 0.999f;
     best = std::max(best, 8.0 * kPiece / (train::now() - start));
-    asm volatile("" : : "r"(x) : "memory");  // the products are wanted
+    asm volatile("" : : "r"(x) : "memory");  // keeps the loop from being optimised away
   }
   return best;
 }

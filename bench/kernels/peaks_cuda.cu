@@ -1,10 +1,10 @@
-// Three probes of a device: memory, fused multiply-adds, tensor cores. And a kernel that only takes time.
+// Device probes for memory, fused multiply-adds and tensor cores, and a delay kernel.
 //
-// Idea       what nothing can exceed: a triad that streams, and chains of operations on registers, several a thread, so that the
+// Idea       upper bounds: a streaming triad, and several independent chains of register operations per thread, so that the
 //            latency of one is hidden behind the others
-// Mapping    256 threads a block, grids that fill every multiprocessor several times
-// Traffic    triad: 12 bytes an element, 16 at once; the others write one number a thread
-// Numerics   the results are not used, but written, so that nothing is left out
+// Mapping    256 threads per block, grids that fill every multiprocessor several times
+// Traffic    triad: 12 bytes per element in 16-byte accesses; the others write one number per thread
+// Numerics   the results are written only to keep the compiler from removing the work
 #include "bench/kernels/peaks.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/launch.h"
@@ -13,8 +13,8 @@ namespace skewbench::bench_kernels {
 namespace {
 
 constexpr int kBlock = 256;
-constexpr int kChains = 8;    // x latency 4: a scheduler has work from one warp alone
-constexpr int kProducts = 4;  // independent accumulators a warp
+constexpr int kChains = 8;    // at latency 4, a single warp keeps its scheduler busy
+constexpr int kProducts = 4;  // independent accumulators per warp
 
 __global__ void triad_peak_kernel(int64_t quads, const float4* a, const float4* b, float4* out) {
   const int64_t step = int64_t{gridDim.x} * kBlock;
@@ -40,7 +40,7 @@ __global__ void fma_peak_kernel(float* out, int rounds) {
 
 __global__ void tensor_peak_kernel(float* out, int rounds) {
   float c[kProducts][4] = {};
-  const unsigned a = 0x3F800000u + (threadIdx.x << 13), b = 0x3F000000u;  // tf32 has 10 bits behind the leading one
+  const unsigned a = 0x3F800000u + (threadIdx.x << 13), b = 0x3F000000u;  // tf32 has 10 mantissa bits
 #pragma unroll 1
   for (int round = 0; round < rounds; ++round)
 #pragma unroll
@@ -53,7 +53,7 @@ __global__ void tensor_peak_kernel(float* out, int rounds) {
   out[blockIdx.x * kBlock + threadIdx.x] = sum;
 }
 
-/// One thread, whose next step needs the last.
+/// A serial dependency chain on one thread.
 __global__ void hold_kernel(uint32_t* out, int64_t rounds) {
   uint32_t value = 1;
 #pragma unroll 1

@@ -1,10 +1,10 @@
-// The kernels that benchmarks launch beside the contestants do what their rates claim, and a device's clock runs.
+// Checks that the probe kernels do the work that they report, and that device timing works.
 #include "bench/kernels/peaks.h"
 
 #include <cmath>
 
-#include "bench/kernels/heat.h"
 #include "bench/kernels/operations.h"
+#include "bench/kernels/timer.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench::bench_kernels {
@@ -41,8 +41,8 @@ TEST(PeaksCuda, EveryFusedMultiplyAddIsDone) {
   }
 }
 
-// A thread's factors are 1 + lane / 1024 in all places of the left matrix and 1/2 in the right one: an element is half of the sum of
-// its row of the left one, which the four lanes of a group hold, two columns each.
+// Each thread supplies 1 + lane / 1024 to the left matrix and 1/2 to the right one. A result element is therefore half the sum of a left
+// row, which four lanes hold with two columns each.
 TEST(PeaksCuda, EveryTensorProductIsDone) {
   NEEDS_DEVICE();
   constexpr int kBlocks = 2, kThreads = 256, kRounds = 3, kProducts = 4, kElements = 4;
@@ -57,7 +57,7 @@ TEST(PeaksCuda, EveryTensorProductIsDone) {
   }
 }
 
-TEST(PeaksCuda, HoldingTakesEveryRound) {
+TEST(PeaksCuda, DelayKernelRunsEveryRound) {
   NEEDS_DEVICE();
   for (const int64_t rounds : {0, 1, 1000}) {
     DeviceArray<uint32_t> out(1);
@@ -68,8 +68,8 @@ TEST(PeaksCuda, HoldingTakesEveryRound) {
   }
 }
 
-// On the CPU the seconds mean nothing; that calls are made, in turns through the copies, and their results right does.
-TEST(PeaksCuda, WhatIsTimedIsRightBeforeAndAfter) {
+// Times are meaningless on translated CUDA. This checks only that the timed calls run and stay correct.
+TEST(PeaksCuda, ResultsAreCorrectBeforeAndAfterTiming) {
   NEEDS_DEVICE();
   for (const Shape& shape : read_shapes("bench/kernels/shapes")) {
     if (shape.name() != "lenet.loss") continue;
@@ -77,10 +77,10 @@ TEST(PeaksCuda, WhatIsTimedIsRightBeforeAndAfter) {
       contest.fill(contest);
       for (const Contestant& contestant : contest.contestants) {
         if (!contestant.on_device || !contestant.why_not.empty()) continue;
-        Heat heat(contest, contestant, /*is_cold=*/false);
-        EXPECT_EQ(heat.check(), "") << contest.name() << contestant.name();
-        EXPECT_GT(heat.sample(), 0);
-        EXPECT_EQ(heat.check(), "");
+        Timer timer(contest, contestant, /*is_cold=*/false);
+        EXPECT_EQ(timer.check(), "") << contest.name() << contestant.name();
+        EXPECT_GT(timer.sample(), 0);
+        EXPECT_EQ(timer.check(), "");
       }
     }
   }

@@ -102,7 +102,7 @@ void write_counts(const std::string& path, const std::vector<Row>& rows) {
 std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
   const double bytes = static_cast<double>(row.least_bytes_read + row.least_bytes_written);
   const double flops_peak = uses_tensor_cores ? peaks.tensor_flops_per_second : peaks.flops_per_second;
-  const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays need not come from there
+  const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays come from the cache
   const double by_compute = row.flops / flops_peak, by_least_compute = (row.flops - row.flops_on_padding) / flops_peak;
   row.gflops = 1e-9 * row.flops / row.seconds.p50;
   row.gbps = 1e-9 * bytes / row.seconds.p50;
@@ -122,8 +122,8 @@ void Table::print(const Row& row, const std::string& contest) {
     fmt::print("{:26} {}\n", "#", columns);
     columns_ = columns;
   }
-  const std::string who = row.name.substr(contest.size() + 1);
-  fmt::print("{:<6} {:<19} {}\n", row.verdict, who, !has_passed ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
+  const std::string label = row.name.substr(contest.size() + 1);
+  fmt::print("{:<6} {:<19} {}\n", row.verdict, label, !has_passed ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
   std::fflush(stdout);
 }
 

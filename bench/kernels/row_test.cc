@@ -1,4 +1,4 @@
-// What a row derives from samples, and what the comparison with the reference lets pass.
+// Tests of a row's derived rates and of the comparison with the reference.
 #include "bench/kernels/row.h"
 
 #include <gtest/gtest.h>
@@ -46,7 +46,7 @@ TEST(Row, OnlyColdArraysComeFromMemory) {
   EXPECT_EQ(derive_rates(row, peaks, false), "500.0 % of the peak: the measured peak is too low");
 }
 
-TEST(Row, OnlyTapsOnThePaddingExplainMoreThanAll) {
+TEST(Row, OnlyPaddingMayExceedThePeak) {
   Row row;
   row.seconds.p50 = 1;
   row.flops = 9e9, row.flops_on_padding = 1e9;
@@ -61,7 +61,7 @@ std::vector<std::byte> bytes_of(const std::vector<float>& values) {
   return {begin, begin + 4 * values.size()};
 }
 
-TEST(Check, WhatIsNotTheReferencesIsNamed) {
+TEST(Check, ReportsDifferencesFromTheReference) {
   Array array{.name = "y", .bytes = 12, .is_written = true, .tolerance = 1e-6, .want = bytes_of({1, 2, 3})};
   EXPECT_EQ(compare_array(array, bytes_of({1, 2, 3}), 1e-6), "");
   EXPECT_EQ(compare_array(array, bytes_of({1, 2, 3.000001f}), 1e-6), "");
@@ -73,19 +73,21 @@ TEST(Check, WhatIsNotTheReferencesIsNamed) {
   EXPECT_NE(compare_array(array, bytes_of({1, 2, 3.000001f}), 1e-6), "");
 }
 
-// y = 2 x in place of y = x, or x itself spoilt.
-TEST(Check, AnArenaKnowsWhatItsContestantDid) {
+// The contestant computes y = 2 x instead of y = x, or corrupts x.
+TEST(Check, DetectsWrongOutputsAndCorruptedInputs) {
   Contest contest;
-  const int x = contest.input("x", 40), y = contest.output("y", 40, 1e-6);
-  contest.normals(x, 1);
-  std::copy_n(contest.before(x).data(), 10, contest.want(y).data());
+  constexpr int x = 0, y = 1;
+  contest.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
+                    {.name = "y", .bytes = 40, .is_written = true, .tolerance = 1e-6}};
+  const float* const input = contest.generate_inputs().at(x);
+  std::copy_n(input, 10, contest.allocate_expected().at(y));
   double factor = 1;
   contest.on_host("own", "copy", [&](const Addresses& at) {
     for (int i = 0; i < 10; ++i) at.at(y)[i] = static_cast<float>(factor * at.at(x)[i]);
   });
   const Contestant& contestant = contest.contestants[0];
   Arena arena(contest, contestant, 2, nullptr);
-  EXPECT_NE(arena.check(), "") << "nobody has run";
+  EXPECT_NE(arena.check(), "") << "nothing has run yet";
   contestant.run(arena.addresses(0), nullptr);
   EXPECT_EQ(arena.check(), "");
   arena.reset();
@@ -105,8 +107,10 @@ TEST(Check, AnArenaKnowsWhatItsContestantDid) {
 
 TEST(Check, ColdCopiesExceedTheCacheTwiceAndAreEqual) {
   Contest contest;
-  const int x = contest.input("x", 40), y = contest.output("y", 300, 1e-6);
-  contest.normals(x, 1);
+  constexpr int x = 0, y = 1;
+  contest.arrays = {{.name = "x", .bytes = 40, .content = Array::normals},
+                    {.name = "y", .bytes = 300, .is_written = true, .tolerance = 1e-6}};
+  const float* const input = contest.generate_inputs().at(x);
   const int copies = cold_copies(contest, 1 << 20);
   EXPECT_EQ(copies, (2 << 20) / (256 + 512) + 1);
   EXPECT_EQ(cold_copies(contest, 0), 2);
@@ -114,7 +118,7 @@ TEST(Check, ColdCopiesExceedTheCacheTwiceAndAreEqual) {
   const Arena arena(contest, contest.contestants[0], copies, nullptr);
   ASSERT_EQ(arena.copies(), copies);
   for (const int copy : {0, 1, 2, 1000, copies - 1}) {
-    for (std::size_t i = 0; i < 10; ++i) EXPECT_EQ(arena.addresses(copy).at(x)[i], contest.before(x)[i]) << copy;
+    for (std::size_t i = 0; i < 10; ++i) EXPECT_EQ(arena.addresses(copy).at(x)[i], input[i]) << copy;
     for (int i = 0; i < 75; ++i) EXPECT_TRUE(std::isnan(arena.addresses(copy).at(y)[i])) << copy;
   }
   EXPECT_EQ(reinterpret_cast<std::byte*>(arena.addresses(1).at(x)) - reinterpret_cast<std::byte*>(arena.addresses(0).at(x)), 256 + 512);

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "bench/kernels/heat.h"
+#include "bench/kernels/timer.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {
@@ -23,7 +23,7 @@ Row describe(const Contest& contest, const Contestant& contestant, bool is_cold)
   return row;
 }
 
-/// Makes the contest's data; those of the one before are given up.
+/// Generates the contest's data and frees those of the previous contest.
 void prepare(const std::shared_ptr<Contest>& contest) {
   static std::shared_ptr<Contest> current;
   if (current == contest) return;
@@ -45,14 +45,14 @@ bool uses_tensor_cores(const Contestant& contestant) { return contestant.on_devi
 
 }  // namespace
 
-/// What becomes one row.
+/// The state of one row while it runs.
 struct Runner::Entry {
   std::shared_ptr<Contest> contest;
   const Contestant& contestant;
   Row row;
   bool is_counted;  // a translated kernel
   double limit;
-  std::unique_ptr<Heat> heat{};  // kept between the calls that Google Benchmark makes to find its number of iterations
+  std::unique_ptr<Timer> timer{};  // kept between the calls that Google Benchmark makes to find its number of iterations
 
   void stop(benchmark::State& state, const char* verdict, const std::string& reason) {
     row.verdict = verdict, row.reason = reason;
@@ -74,19 +74,19 @@ struct Runner::Entry {
 
   void measure(benchmark::State& state) {
     prepare(contest);
-    if (!heat) {
-      heat = std::make_unique<Heat>(*contest, contestant, row.is_cold);
-      if (const std::string wrong = heat->check(); !wrong.empty()) return stop(state, "INCORRECT", wrong);
+    if (!timer) {
+      timer = std::make_unique<Timer>(*contest, contestant, row.is_cold);
+      if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", wrong);
     }
-    constexpr std::size_t kLeastSamples = 5;  // a median of fewer says little; Google Benchmark is content with one slow call
+    constexpr std::size_t kLeastSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
     std::vector<double> samples;
     for (auto _ : state) {
-      if (is_counted) row.launches = heat->count();
-      else samples.push_back(heat->sample());
+      if (is_counted) row.launches = timer->count();
+      else samples.push_back(timer->sample());
       state.SetIterationTime(is_counted ? 1 : samples.back());
     }
-    while (!is_counted && samples.size() < kLeastSamples) samples.push_back(heat->sample());
-    if (const std::string wrong = heat->check(); !wrong.empty()) return stop(state, "INCORRECT", "after timing: " + wrong);
+    while (!is_counted && samples.size() < kLeastSamples) samples.push_back(timer->sample());
+    if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", "after timing: " + wrong);
     row.verdict = "PASSED";
     row.is_timed = !is_counted;
     if (row.is_timed) row.seconds = harness::summarise(samples);
@@ -106,7 +106,7 @@ void Runner::add(Contest given) {
     if (!(!contestant.on_device ? options_.on_host : options_.on_device)) continue;
     const bool is_counted = contestant.on_device && is_translated_;
     for (const bool is_cold : {true, false}) {
-      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold)) continue;  // a count knows no cache
+      if (!(is_cold ? options_.cold : options_.hot) || (is_counted && is_cold)) continue;  // counts do not depend on the cache
       Row row = describe(*contest, contestant, is_cold);
       if (std::regex_search(row.name, only_))
         entries_.push_back(std::make_unique<Entry>(Entry{contest, contestant, std::move(row), is_counted, options_.limit}));
@@ -121,13 +121,13 @@ std::vector<std::string> Runner::names() const {
 }
 
 void Runner::finish(Entry& entry) {
-  entry.heat.reset();
+  entry.timer.reset();
   Row& row = entry.row;
   if (row.is_timed) {
     Peaks& peaks = row.place == "host" ? host_ : device_;
     const auto derive = [&] { return derive_rates(row, peaks, uses_tensor_cores(entry.contestant)); };
     std::string why = derive();
-    if (!why.empty() && peaks.measure) {  // clocks change, and what neighbours leave of the memory's bandwidth
+    if (!why.empty() && peaks.measure) {  // clock rates and the available bandwidth vary over time
       peaks = larger(peaks, peaks.measure());
       why = derive();
     }
@@ -141,7 +141,7 @@ void Runner::finish(Entry& entry) {
 }
 
 bool Runner::run() {
-  /// Google Benchmark's own lines are not printed; a row is, as soon as it is done.
+  /// Suppresses Google Benchmark's output and prints each row when it finishes.
   class Reporter : public benchmark::BenchmarkReporter {
    public:
     explicit Reporter(std::function<void(const std::string&)> done) : done_(std::move(done)) {}

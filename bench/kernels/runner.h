@@ -16,21 +16,21 @@ namespace skewbench::bench_kernels {
 struct RunOptions {
   bool on_host = true, on_device = true;
   bool cold = true, hot = true;
-  double min_time_s = 0.05;  ///< of the samples of one row
+  double min_time_s = 0.05;  ///< total sampling time per row
   std::string only;          ///< a regular expression that a row's name has to contain
-  double limit = 3e7;        ///< multiply-adds and words moved that a translated kernel may take on
+  double limit = 3e7;        ///< maximum multiply-adds plus words moved for a translated kernel
 };
 
 class Runner {
  public:
-  /// `keep` is given each row when it is done.
+  /// Calls `keep` with each finished row.
   Runner(RunOptions options, Peaks host, Peaks device, std::function<void(const Row&)> keep);
   ~Runner();
 
   /// Registers the rows of a contest with Google Benchmark; they run in the order of these calls.
   void add(Contest contest);
   std::vector<std::string> names() const;
-  /// Runs all. False: a result was wrong, or a share of the peaks that cannot be, after these were measured again.
+  /// Runs all rows. Returns false if a result was wrong, or if a rate exceeds the peaks even after they were remeasured.
   bool run();
 
  private:
@@ -44,7 +44,7 @@ class Runner {
   std::regex only_;
   bool is_translated_ = false;
   std::vector<std::unique_ptr<Entry>> entries_;
-  std::map<std::string, Row> firsts_;  // contest, place and cache -> the row that ratios refer to
+  std::map<std::string, Row> firsts_;  // baseline row per contest, place and cache state
   bool is_right_ = true;
 };
 

@@ -1,4 +1,4 @@
-// Rows of contests on the host: who is right is timed, who is wrong is not, and the run says so.
+// Tests of the runner on the host. Correct contestants are timed; incorrect ones fail the run.
 #include "bench/kernels/runner.h"
 
 #include <gtest/gtest.h>
@@ -18,14 +18,15 @@ void write_twice(const Addresses& at) {
   for (int64_t i = 0; i < kCount; ++i) at.at(1)[i] = 2 * at.at(0)[i];
 }
 
-/// y = 2 x, by the reference, by somebody who is right, and by `other`.
+/// A contest for y = 2 x between a correct contestant and `other`.
 Contest twice(const std::string& shape, std::function<void(const Addresses&)> other) {
   Contest contest;
   contest.operation = "twice/forward", contest.shape = shape, contest.bytes_read = contest.bytes_written = 4 * kCount;
-  const int x = contest.input("x", 4 * kCount), y = contest.output("y", 4 * kCount, 1e-6);
-  contest.fill = [=](Contest& c) {
-    c.normals(x, 1);
-    for (std::size_t i = 0; i < kCount; ++i) c.want(y)[i] = 2 * c.before(x)[i];
+  contest.arrays = {{.name = "x", .bytes = 4 * kCount, .content = Array::normals},
+                    {.name = "y", .bytes = 4 * kCount, .is_written = true, .tolerance = 1e-6}};
+  contest.fill = [](Contest& c) {
+    c.generate_inputs();
+    write_twice(c.allocate_expected());
   };
   contest.on_host("right", "", write_twice);
   contest.on_host("other", "", std::move(other));
@@ -50,7 +51,7 @@ Outcome run(Contest contest, const Peaks& peaks = kNoLimit) {
   return outcome;
 }
 
-TEST(Runner, WhoIsWrongIsNotTimed) {
+TEST(Runner, IncorrectContestantIsNotTimed) {
   const Outcome outcome = run(twice("wrong", [](const Addresses& at) { at.at(1)[5] = 1; }));
   EXPECT_FALSE(outcome.is_right);
   ASSERT_EQ(outcome.rows.size(), 2u);
@@ -62,7 +63,7 @@ TEST(Runner, WhoIsWrongIsNotTimed) {
   EXPECT_NE(outcome.rows[1].reason.find("y: element 0"), std::string::npos) << outcome.rows[1].reason;
 }
 
-TEST(Runner, WhoSpoilsItsResultLaterIsFound) {
+TEST(Runner, ChecksAgainAfterTiming) {
   int calls = 0;
   const Outcome outcome = run(twice("late", [&](const Addresses& at) {
     for (int64_t i = 0; i < kCount; ++i) at.at(1)[i] = (++calls > 3 * kCount ? 3 : 2) * at.at(0)[i];
@@ -81,7 +82,7 @@ TEST(Runner, AnErrorIsARowAndRatiosReferToTheFirst) {
   EXPECT_EQ(outcome.rows[1].name, "twice/forward/same/n:1/host/other/hot");
 }
 
-// 1e12 operations in the time of 64 are more than a peak of 1e9 allows; it is measured once more before the row is mistrusted.
+// The claimed 1e12 FLOPs far exceed a peak of 1e9. The runner remeasures the peak once before it mistrusts the row.
 TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   Contest contest = twice("impossible", write_twice);
   contest.flops = 1e12;
@@ -92,7 +93,7 @@ TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   EXPECT_TRUE(run(contest, {1e30, 1e9, 0, [] { return kNoLimit; }}).is_right);
 }
 
-TEST(Runner, AMedianIsOfFiveSamplesHoweverLongACallTakes) {
+TEST(Runner, TakesAtLeastFiveSamples) {
   const Outcome outcome = run(twice("slow", [](const Addresses& at) {
     write_twice(at);
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
@@ -101,7 +102,7 @@ TEST(Runner, AMedianIsOfFiveSamplesHoweverLongACallTakes) {
   EXPECT_EQ(outcome.rows[1].seconds.samples, 5);
 }
 
-TEST(Runner, OneContestsDataAreInMemoryAtATime) {
+TEST(Runner, FreesThePreviousContest) {
   const auto idle = [](const Addresses&) {};
   RunOptions options;
   options.on_device = options.cold = false;
@@ -124,7 +125,7 @@ TEST(Runner, OneContestsDataAreInMemoryAtATime) {
   EXPECT_EQ(kept, 0);
 }
 
-TEST(Runner, WhatDoesNotTakeAProblemIsSkippedWithItsReason) {
+TEST(Runner, SkipsUnsupportedProblemsWithAReason) {
   Contest contest = twice("skipped", [](const Addresses&) {});
   contest.contestants[1].why_not = "too odd";
   const Outcome outcome = run(std::move(contest));
@@ -133,7 +134,7 @@ TEST(Runner, WhatDoesNotTakeAProblemIsSkippedWithItsReason) {
   EXPECT_EQ(outcome.rows[1].reason, "too odd");
 }
 
-// Every operation of the shape files on the host, with the smallest batch: its contestants agree with its reference.
+// Every host implementation matches its reference on LeNet's shapes.
 TEST(Operations, EveryContestantOfLeNetIsRight) {
   RunOptions options;
   options.on_device = options.cold = false;

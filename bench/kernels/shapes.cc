@@ -57,9 +57,9 @@ std::vector<Shape> parse_shapes(const std::string& text, const std::string& file
     const auto is_plain = [](unsigned char byte) { return std::isprint(byte) || std::isspace(byte); };
     REQUIRE(std::ranges::all_of(words.str(), is_plain), "{}: '{}' is not printable ASCII", where, escaped_line(line));
     std::string rest;
-    REQUIRE(words >> shape.layer >> shape.dimensions && !(words >> rest), "{}: a line is an operation, a layer and its extents", where);
+    REQUIRE(words >> shape.layer >> shape.dimensions && !(words >> rest), "{}: expected OPERATION LAYER EXTENTS", where);
     shape.extents = parse_extents(shape.dimensions, where);
-    REQUIRE(names.insert(shape.operation + " " + shape.layer).second, "{}: {} {} is there twice", where, shape.operation, shape.layer);
+    REQUIRE(names.insert(shape.operation + " " + shape.layer).second, "{}: {} {} is listed twice", where, shape.operation, shape.layer);
     shapes.push_back(std::move(shape));
   }
   return shapes;

@@ -1,11 +1,10 @@
-// The layers whose kernels are measured: shapes/*.txt, one network a file, one layer a line.
+// Parses shapes/*.txt, the layers to measure. Each file is a network and each line a layer.
 //
 //     # network lenet: LeNet with group normalisation, 28x28 grey images
 //     conv2d      conv1   h28w28c1k32r5s5stride1pad2
 //     group_norm  norm1   pixels784c32groups2
 //
-// Operation, name of the layer, then its extents as name and number without anything between. Batch sizes are an axis of
-// their own.
+// A line has an operation, a layer name, and extents as name-number pairs without separators. --batches sets the batch sizes.
 #pragma once
 
 #include <cstdint>
@@ -21,14 +20,14 @@ struct Shape {
   std::map<std::string, int64_t> extents;
 
   std::string name() const { return network + "." + layer; }
-  int64_t of(const std::string& extent) const;  ///< throws where the line does not have it
+  int64_t of(const std::string& extent) const;  ///< throws if the extent is missing
   int64_t of(const std::string& extent, int64_t otherwise) const;
 };
 
-/// Throws with file and line where one is not understood, has an unknown operation's extents twice, or repeats a layer.
+/// Throws with file and line number for a malformed line, a repeated extent or a repeated layer.
 std::vector<Shape> parse_shapes(const std::string& text, const std::string& file);
 
-/// All networks of a folder, in the order of their files' names.
+/// Reads all networks of a folder, sorted by file name.
 std::vector<Shape> read_shapes(const std::string& folder);
 
 }  // namespace skewbench::bench_kernels

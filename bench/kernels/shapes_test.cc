@@ -1,4 +1,4 @@
-// Files of shapes: what a line is, and that the files in the tree are understood.
+// Tests of the shape parser and of the committed shape files.
 #include "bench/kernels/shapes.h"
 
 #include <gtest/gtest.h>
@@ -23,13 +23,13 @@ TEST(Shapes, Lines) {
   EXPECT_EQ(test_arrays::refusal([&] { shapes[1].of("pad"); }), "relu net.r has no pad: count7");
 }
 
-TEST(Shapes, WhatIsNoLine) {
-  EXPECT_EQ(refusal("conv2d conv1\n"), "shapes/net.txt:1: a line is an operation, a layer and its extents");
-  EXPECT_EQ(refusal("\nconv2d conv1 h28 w28\n"), "shapes/net.txt:2: a line is an operation, a layer and its extents");
+TEST(Shapes, RejectsMalformedLines) {
+  EXPECT_EQ(refusal("conv2d conv1\n"), "shapes/net.txt:1: expected OPERATION LAYER EXTENTS");
+  EXPECT_EQ(refusal("\nconv2d conv1 h28 w28\n"), "shapes/net.txt:2: expected OPERATION LAYER EXTENTS");
   EXPECT_EQ(refusal("conv2d conv1 28\n"), "shapes/net.txt:1: 28 is not a list of extents such as h28w28c1");
   EXPECT_EQ(refusal("conv2d conv1 h28w\n"), "shapes/net.txt:1: h28w is not a list of extents such as h28w28c1");
   EXPECT_EQ(refusal("conv2d conv1 h2h3\n"), "shapes/net.txt:1: h2h3 has h twice");
-  EXPECT_EQ(refusal("relu a count1\nrelu a count2\n"), "shapes/net.txt:2: relu a is there twice");
+  EXPECT_EQ(refusal("relu a count1\nrelu a count2\n"), "shapes/net.txt:2: relu a is listed twice");
 }
 
 TEST(Shapes, FilesOfOtherSystems) {
@@ -42,7 +42,7 @@ TEST(Shapes, FilesOfOtherSystems) {
   EXPECT_EQ(refusal("relu\u00A0r count1\n"), "shapes/net.txt:1: 'relu\\xC2\\xA0r count1' is not printable ASCII");
 }
 
-TEST(Shapes, TheTreesOwn) {
+TEST(Shapes, CommittedFilesParse) {
   const auto shapes = read_shapes("bench/kernels/shapes");
   std::map<std::string, int> layers;
   for (const Shape& shape : shapes) ++layers[shape.network];

@@ -25,7 +25,7 @@
 #include "kernels/base/parameters.h"
 #include "kernels/device/state.h"
 #include "kernels/mix/mix.h"
-#include "kernels/sgd/sgd_in_memory.h"
+#include "kernels/sgd/device_layout.h"
 #include "kernels/squared_distance/squared_distance.h"
 
 namespace skewbench::train {
@@ -78,8 +78,8 @@ class Context {
   /// exchange must use the same memory.
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
-        stepper_(memory(), layout_), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()), distance_(memory(), 1),
-        loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
+        sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()),
+        distance_(memory(), 1), loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
@@ -203,17 +203,17 @@ class Context {
   /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
   void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
     const Timed timed(meter().seconds.compute);
-    const bool is_plain = hyper_.plain_loops && !memory().on_device();
-    if (is_plain)
-      sgd::step_ref<T>(layout_, optimizer, parameters, gradient, first.values, out, first.is_stored, second.values, second.is_stored);
-    else stepper_.step(optimizer, parameters, gradient, first.values, out, first.is_stored, second.values, second.is_stored);
+    const sgd::BasicStep<T> arguments{sgd_layout_.table(), optimizer,     parameters,      gradient, first.values, out,
+                                      first.is_stored,     second.values, second.is_stored};
+    if (hyper_.plain_loops && !memory().on_device()) run_ref(arguments);
+    else device::run(memory(), arguments);
   }
 
   /// Returns |a - b|_2 over the parameters. Synchronises with the device.
   double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
   double distance_squared(const T* a, const T* b, int64_t count) {
     double square = 0;
-    squared_distance::distance<T>(memory(), count, a, b, distance_.data());  // the gaps are zero in both
+    device::run(memory(), squared_distance::BasicDistance<T>{count, a, b, distance_.data()});  // the gaps are zero in both
     memory().download(&square, distance_.data(), sizeof square);
     return square;
   }
@@ -341,7 +341,7 @@ class Context {
   }
 
   static constexpr std::size_t kMaxPendingLosses = 1024;
-  sgd::Stepper<T> stepper_;
+  sgd::DeviceLayout sgd_layout_;
   Buffer<T> initial_, gradient_;
   Buffer<double> distance_;
   std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable

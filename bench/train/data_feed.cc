@@ -91,12 +91,12 @@ std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augm
     stretched_.resize(changes.size() * static_cast<std::size_t>(images_.image_bytes()));
     auto* out = reinterpret_cast<uint8_t*>(stretched_.data());
     for (const augment::Change& change : changes) {
-      augment::stretch_host(images_, change, images, out);
+      run_host(augment::Augment{images_, 1, images, &change, out});
       images += images_.bytes_in(), out += images_.image_bytes();
     }
     std::swap(stretched_, of.samples);
   } else {
-    augment::augment_host(images_, std::ssize(changes), changes.data(), images);
+    run_host(augment::Augment{images_, std::ssize(changes), images, changes.data(), images});
   }
   return {};
 }

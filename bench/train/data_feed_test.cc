@@ -120,8 +120,8 @@ TEST(DataFeed, DeferredAugmentationGivesTheSameImages) {
         EXPECT_EQ(want.changes, nullptr);
         ASSERT_NE(batch.changes, nullptr);
         std::vector<std::byte> got(static_cast<std::size_t>(batch.count) * of->sample_bytes());
-        augment::augment_ref(batch.change, batch.count, reinterpret_cast<const uint8_t*>(batch.samples), batch.changes,
-                             reinterpret_cast<uint8_t*>(got.data()));
+        run_ref(augment::Augment{batch.change, batch.count, reinterpret_cast<const uint8_t*>(batch.samples), batch.changes,
+                                 reinterpret_cast<uint8_t*>(got.data())});
         EXPECT_EQ(std::memcmp(got.data(), want.samples, got.size()), 0);
         EXPECT_NE(std::memcmp(got.data(), batch.samples, got.size()), 0) << "nothing was changed";
       }

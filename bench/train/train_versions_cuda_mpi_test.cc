@@ -15,7 +15,7 @@ namespace skewbench::train {
 namespace {
 
 struct Trained {
-  const char* model;  // a model that uses the operation
+  std::string model;  // a model that uses the operation
   const char* options = "";
 };
 
@@ -25,14 +25,14 @@ Trained network_with(const std::string& operation, const std::string& idea) {
   if (operation == "add") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
   if (operation == "dropout") return {"synthetic:12x12x1,4,16,4/alexnet/none"};
   if (operation == "copy_channels") return {"synthetic:2x2x1,4,16,4/googlenet/none"};
-  if (operation.starts_with("evo_norm")) return {"synthetic:12x12x1,4,16,4/lenet/evo_norm"};
   if (operation.starts_with("renormalise")) return {"synthetic:12x12x1,4,16,4/lenet/batch_renorm"};
   if (operation == "augment" && idea == "bilinear") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=resized_crop"};
   if (operation == "augment") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=mirror+crop:1"};
   if (operation.starts_with("local_response_norm") || operation.starts_with("relu")) return {"synthetic:12x12x1,4,16,4/lenet/none"};
   if (operation == "batch_norm_backward_frozen" || operation == "batch_norm_forward_inference")
     return {"synthetic:12x12x1,4,16,4/lenet/batch", "/running-stats=frozen"};
-  if (operation.starts_with("batch_norm")) return {"synthetic:12x12x1,4,16,4/lenet/batch"};
+  for (const Norm& norm : norm_table())
+    if (operation.starts_with(norm.name)) return {std::string("synthetic:12x12x1,4,16,4/lenet/") + norm.name};
   return {"synthetic:12x12x1,4,16,4/lenet/group"};
 }
 
@@ -56,11 +56,11 @@ TEST(TrainVersionsCuda, EveryVersionOfEveryOperationTrains) {
   const exchange::Communicator& world = *exchange::test_communicator();
   const exchange::Communicator alone(MPI_COMM_SELF);
   int number = 0;
-  for (const DeviceOperation& operation : device_operations())
-    for (const std::string& idea : operation.ideas) {
+  for (const auto& [operation, summary] : device::operations())
+    for (const std::string& idea : summary.ideas) {
       if (number++ % world.size() != world.rank()) continue;
-      const std::string name = operation.name + "=" + idea;
-      const Trained trained = network_with(operation.name, idea);
+      const std::string name = operation + "=" + idea;
+      const Trained trained = network_with(operation, idea);
       try {
         const double error = error_of_update(one_step(trained, alone, "/device=cuda/kernels=hand:" + name), one_step(trained, alone, ""));
         EXPECT_LE(error, is_coarse(idea) ? 3e-2 : 1e-4) << name << " on " << trained.model;
@@ -78,7 +78,7 @@ TEST(TrainVersionsCuda, TheVendorsKernelsTrain) {
   const exchange::Communicator alone(MPI_COMM_SELF);
   for (const char* model : {"lenet/group", "lenet/batch", "resnet20/batch"}) {
     const std::string network = std::string("synthetic:12x12x1,4,16,4/") + model;
-    const Trained trained{network.c_str()};
+    const Trained trained{network};
     EXPECT_LE(error_of_update(one_step(trained, alone, "/device=cuda/kernels=vendor"), one_step(trained, alone, "")), 1e-4) << model;
   }
 }

@@ -30,10 +30,10 @@ class QsgdCodec : public TensorCodec {
   }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    run(t.memory, QsgdEncode{problem(t.count), t.draws, x, message});
+    device::run(t.memory, QsgdEncode{problem(t.count), t.draws, x, message});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    run(t.memory, QsgdDecode{problem(t.count), message, out, false});
+    device::run(t.memory, QsgdDecode{problem(t.count), message, out, false});
   }
 
   bool is_contractive() const override { return is_contractive_; }
@@ -59,14 +59,14 @@ class TernaryCodec : public TensorCodec {
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     if (limit_.size() == 0) limit_ = Buffer<float>(t.memory, 1);
     scale(t, x, limit_.data());
-    run(t.memory, TernaryEncode{problem(t.count), t.draws, x, limit_.data(), t.scale, message});
+    device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, limit_.data(), t.scale, message});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    run(t.memory, QsgdDecode{problem(t.count).message(), message, out, false});
+    device::run(t.memory, QsgdDecode{problem(t.count).message(), message, out, false});
   }
   bool is_contractive() const override { return false; }
   bool has_shared_scale() const override { return true; }
-  void scale(const Tensor& t, const float* x, float* scale) override { run(t.memory, TernaryScale{problem(t.count), x, scale}); }
+  void scale(const Tensor& t, const float* x, float* scale) override { device::run(t.memory, TernaryScale{problem(t.count), x, scale}); }
 
  private:
   Ternary problem(int64_t count) const { return {count, clip_}; }
@@ -79,10 +79,10 @@ class SignCodec : public TensorCodec {
   explicit SignCodec(const Parameters&) {}
   int64_t words(int64_t count) const override { return ScaledSign{count}.message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message});
+    device::run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    run(t.memory, ScaledSignDecode{{t.count}, message, out, false});
+    device::run(t.memory, ScaledSignDecode{{t.count}, message, out, false});
   }
 };
 
@@ -98,12 +98,12 @@ class TopKCodec : public TensorCodec {
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
     int32_t* const indices = reinterpret_cast<int32_t*>(message + problem.k);
-    run(t.memory, TopK{problem, x, indices});
-    run(t.memory, Gather{problem, indices, x, 1, values(message)});
+    device::run(t.memory, TopK{problem, x, indices});
+    device::run(t.memory, Gather{problem, indices, x, 1, values(message)});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
     const Sparse problem = part(share_, t.count);
-    run(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false});
+    device::run(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false});
   }
 
  private:
@@ -118,10 +118,10 @@ class RandomKCodec : public TensorCodec {
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     const Sparse problem = part(share_, t.count);
     const double factor = is_contractive_ ? 1 : double(problem.count) / double(problem.k);
-    run(t.memory, Gather{problem, indices(t), x, static_cast<float>(factor), values(message)});
+    device::run(t.memory, Gather{problem, indices(t), x, static_cast<float>(factor), values(message)});
   }
   void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    run(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false});
+    device::run(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false});
   }
   bool is_contractive() const override { return is_contractive_; }
 
@@ -134,7 +134,7 @@ class RandomKCodec : public TensorCodec {
     const Sparse problem = part(share_, t.count);
     Draws shared_draws = t.draws;
     shared_draws.worker = 0;
-    run(t.memory, RandomK{problem, shared_draws, buffer.at_least(problem.k)});
+    device::run(t.memory, RandomK{problem, shared_draws, buffer.at_least(problem.k)});
     return buffer.data();
   }
   double share_;

@@ -44,10 +44,10 @@ class BenchKernelsTest(FolderTest):
             self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
 
     def test_refusals(self):
-        self.assertIn("no row fits", self.refused("--only", "no such row"))
+        self.assertIn("no row matches", self.refused("--only", "no such row"))
         self.assertIn("there is no folder", self.refused("--shapes", str(self.folder / "none")))
         (self.folder / "a.txt").write_text("fold x count3\n")
-        self.assertIn("a.x: nobody knows the operation fold", self.refused("--shapes", str(self.folder)))
+        self.assertIn("a.x: unknown operation fold", self.refused("--shapes", str(self.folder)))
         self.assertIn("cannot be written", self.refused("--only", ROW, "--out", "/proc/none/rows"))
 
     @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)

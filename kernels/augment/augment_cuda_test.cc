@@ -23,7 +23,7 @@ bool expect_reference(const device::Version<Augment>& version, const Problem& pr
   const int64_t n = std::ssize(changes) / 5;
   Bytes images(static_cast<std::size_t>(n * problem.bytes_in())), want(static_cast<std::size_t>(n * problem.image_bytes()));
   for (std::size_t i = 0; i < images.size(); ++i) images[i] = static_cast<uint8_t>(1 + i % 251);
-  augment_ref(problem, n, images.data(), reinterpret_cast<const Change*>(changes.data()), want.data());
+  run_ref(Augment{problem, n, images.data(), reinterpret_cast<const Change*>(changes.data()), want.data()});
   const DeviceArray<uint8_t> in{std::span<const uint8_t>(images)};
   const DeviceArray<int32_t> in_changes{std::span<const int32_t>(changes)};
   DeviceArray<uint8_t> out(std::ssize(want));
@@ -85,7 +85,7 @@ TEST(AugmentCudaCalls, Refusals) {
   EXPECT_EQ(refused(0, {4, 0, 3}, 1, a.data()), "augment v1 byte_per_thread: images of 4 x 0 pixels of 3 bytes: extents must be positive");
   EXPECT_EQ(refused(0, {4, 4, 1}, 0, a.data()), "augment v1 byte_per_thread: batch size 0: it must be positive");
   EXPECT_EQ(refused(0, {4096, 4096, 3}, 1, a.data()),
-            "augment v1 byte_per_thread: images of 4096 x 4096 pixels of 3 bytes: there may be 8388480 bytes in one");
+            "augment v1 byte_per_thread: images of 4096 x 4096 pixels of 3 bytes: the limit is 8388480 bytes per image");
   EXPECT_EQ(refused(0, {4, 4, 1}, int64_t{1} << 31, a.data()), "augment v1 byte_per_thread: 2147483648 images: too many for a grid");
   EXPECT_EQ(refused(1, {3, 3, 1}, 1, a.data()), "augment v2 four_bytes: images of 9 bytes: not a multiple of 4");
   EXPECT_NE(refused(1, {4, 4, 1}, 1, a.data() + 1).find("is not a multiple of 4"), std::string::npos);

@@ -7,8 +7,6 @@
 #include <cstring>
 #include <vector>
 
-#include "kernels/base/error.h"
-
 namespace skewbench::augment {
 namespace {
 
@@ -39,20 +37,7 @@ void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* i
   }
 }
 
-}  // namespace
-
-void augment_host(const Problem& problem, int64_t n, const Change* changes, uint8_t* images) {
-  check(problem);
-  REQUIRE(!problem.stretches(), "images cannot be stretched where they lie");
-  for (int64_t i = 0; i < n; ++i, images += problem.image_bytes()) {
-    const auto [mirror, down, right, height, width] = changes[i];
-    if (mirror) mirror_image(problem, images);
-    if (down != 0 || right != 0) shift_image(problem, down, right, images);
-  }
-}
-
-void stretch_host(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
-  check(problem);
+void stretch_image(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
   const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h, from_w = problem.from_w;
   const int64_t row_bytes = from_w * pixel;
   // Where each column comes from in a mixed row, which ends with a pixel of zeros for those outside.
@@ -94,6 +79,24 @@ void stretch_host(const Problem& problem, const Change& change, const uint8_t* i
     for (int64_t i = begin; i < end; ++i) mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
     if (pixel == 3) mix_columns(std::integral_constant<int64_t, 3>(), out);  // photographs, with a loop that the compiler unrolls
     else mix_columns(pixel, out);
+  }
+}
+
+}  // namespace
+
+void run_host(const Augment& a) {
+  check(a.problem);
+  for (int64_t i = 0; i < a.n; ++i) {
+    const Change change = a.changes[i];
+    const uint8_t* const image = a.images + i * a.problem.bytes_in();
+    uint8_t* const out = a.out + i * a.problem.image_bytes();
+    if (a.problem.stretches()) {
+      stretch_image(a.problem, change, image, out);
+      continue;
+    }
+    if (out != image) std::copy_n(image, a.problem.image_bytes(), out);
+    if (change.mirror) mirror_image(a.problem, out);
+    if (change.down != 0 || change.right != 0) shift_image(a.problem, change.down, change.right, out);
   }
 }
 

@@ -15,16 +15,18 @@ void check(const Problem& problem) {
           from_h, from_w, h, w);
 }
 
-void augment_ref(const Problem& problem, int64_t n, const uint8_t* images, const Change* changes, uint8_t* out) {
+void run_ref(const Augment& a) {
+  const Problem& problem = a.problem;
+  uint8_t* out = a.out;
   check(problem);
   const int64_t from_h = problem.stretches() ? problem.from_h : problem.h, from_w = problem.stretches() ? problem.from_w : problem.w;
-  for (int64_t i = 0; i < n; ++i) {
-    const Change& change = changes[i];
+  for (int64_t i = 0; i < a.n; ++i) {
+    const Change& change = a.changes[i];
     const auto at = [&](int64_t h, int64_t w, int64_t b) {  // of the mirrored image
       const int64_t row = h + change.down, column = w + change.right;
       const bool is_inside = row >= 0 && row < from_h && column >= 0 && column < from_w;
       const int64_t from = change.mirror ? from_w - 1 - column : column;
-      return is_inside ? images[((i * from_h + row) * from_w + from) * problem.pixel_bytes + b] : uint8_t{0};
+      return is_inside ? a.images[((i * from_h + row) * from_w + from) * problem.pixel_bytes + b] : uint8_t{0};
     };
     const auto between = [&](int64_t h, int64_t w, int64_t b) {
       const Between y(static_cast<uint32_t>(h), static_cast<uint32_t>(problem.h), static_cast<uint32_t>(change.height));

@@ -19,7 +19,7 @@ Bytes numbered(int64_t size) {
 
 Bytes reference(const Problem& problem, const Bytes& images, const std::vector<Change>& changes) {
   Guarded<uint8_t> out(problem.image_bytes() * std::ssize(changes));
-  augment_ref(problem, std::ssize(changes), images.data(), changes.data(), out.data());
+  run_ref(Augment{problem, std::ssize(changes), images.data(), changes.data(), out.data()});
   EXPECT_TRUE(out.guards_intact());
   return {out.span().begin(), out.span().end()};
 }
@@ -27,7 +27,7 @@ Bytes reference(const Problem& problem, const Bytes& images, const std::vector<C
 Bytes in_place(const Problem& problem, const Bytes& images, const std::vector<Change>& changes) {
   Guarded<uint8_t> batch(std::ssize(images), 1);
   std::copy(images.begin(), images.end(), batch.data());
-  augment_host(problem, std::ssize(changes), changes.data(), batch.data());
+  run_host(Augment{problem, std::ssize(changes), batch.data(), changes.data(), batch.data()});
   EXPECT_TRUE(batch.guards_intact());
   return {batch.span().begin(), batch.span().end()};
 }
@@ -81,7 +81,7 @@ TEST(StretchHost, IsTheReferences) {
     const Change change{number(0, 1), number(-3, 9), number(-3, 9), number(1, 12), number(1, 12)};
     const Bytes image = numbered(problem.bytes_in());
     Guarded<uint8_t> out(problem.image_bytes());
-    stretch_host(problem, change, image.data(), out.data());
+    run_host(Augment{problem, 1, image.data(), &change, out.data()});
     EXPECT_TRUE(out.guards_intact());
     EXPECT_EQ(Bytes(out.span().begin(), out.span().end()), reference(problem, image, {change})) << i;
   }

@@ -11,15 +11,15 @@ std::string any(const Augment& a) {
   const int64_t image = product({a.problem.h, a.problem.w, a.problem.pixel_bytes});
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (image < 0 || image > kMostBytes)
-    return fmt::format("images of {} x {} pixels of {} bytes: there may be {} bytes in one", a.problem.h, a.problem.w,
+    return fmt::format("images of {} x {} pixels of {} bytes: the limit is {} bytes per image", a.problem.h, a.problem.w,
                        a.problem.pixel_bytes, kMostBytes);
   if (a.n > device::kMostBlocks) return fmt::format("{} images: too many for a grid", a.n);
   return "";
 }
 
-std::string shifts(const Augment& a) { return a.problem.stretches() ? "it copies pixels, and these images are stretched" : any(a); }
+std::string shifts(const Augment& a) { return a.problem.stretches() ? "this version cannot resize" : any(a); }
 
-std::string stretches(const Augment& a) { return a.problem.stretches() ? any(a) : "these images are not stretched"; }
+std::string stretches(const Augment& a) { return a.problem.stretches() ? any(a) : "this version only resizes"; }
 
 std::string fours(const Augment& a) {
   if (std::string reason = shifts(a); !reason.empty()) return reason;
@@ -35,5 +35,7 @@ const device::Version<Augment> kAugment[] = {{1, "byte_per_thread", shifts, devi
 }  // namespace
 
 device::Versions<Augment> augment_versions() { return {"augment", kAugment, {{"four_bytes", "byte_per_thread", "bilinear"}}}; }
+
+const device::Registered kRegistered(augment_versions());
 
 }  // namespace skewbench::augment

@@ -21,8 +21,7 @@ struct Case {
   }
 };
 
-// In training, y of x's own statistics; frozen, of statistics that are given. The reference knows no addition: it is done here, between
-// its normalisation and the ReLU.
+// Expected values with batch statistics, or with given ones if frozen.
 struct Expected {
   Expected(const Case& at, bool is_frozen)
       : frozen(is_frozen), x(normals<float>(at.size(), 1)), residual(normals<float>(at.size(), 2)), dy(normals<float>(at.size(), 3)),
@@ -34,25 +33,19 @@ struct Expected {
   }
 
   void compute(const Case& at) {
-    Problem linear = at.problem();
-    linear.relu = false;
+    const Doubles added = to_double(residual);
     Doubles of_y(x.size()), of_dx(x.size()), of_mean = to_double(mean), of_variance = to_double(variance);
     if (frozen)
-      forward_inference_ref<double>(linear, at.rows, to_double(x).data(), of_mean.data(), of_variance.data(), to_double(gamma).data(),
-                                    to_double(beta).data(), of_y.data());
+      run_ref(BasicForwardInference<double>{at.problem(), at.rows, to_double(x).data(), of_mean.data(), of_variance.data(),
+                                            to_double(gamma).data(), to_double(beta).data(), at.add ? added.data() : nullptr, of_y.data()});
     else
-      forward_training_ref<double>(linear, at.rows, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(), of_y.data(),
-                                   of_mean.data(), of_variance.data());
-    for (std::size_t i = 0; i < of_y.size(); ++i) {
-      if (at.add) of_y[i] += residual[i];
-      if (at.relu && of_y[i] < 0) of_y[i] = 0;
-    }
+      run_ref(BasicForwardTraining<double>{at.problem(), at.rows, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(),
+                                           at.add ? added.data() : nullptr, of_y.data(), of_mean.data(), of_variance.data()});
     y = to_float(of_y), mean = to_float(of_mean), variance = to_float(of_variance);  // and so they are given to the backward pass
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
-    (frozen ? backward_frozen_ref<double> : backward_training_ref<double>)(at.problem(), at.rows, to_double(x).data(), to_double(y).data(),
-                                                                           to_double(dy).data(), to_double(mean).data(),
-                                                                           to_double(variance).data(), to_double(gamma).data(),
-                                                                           of_dx.data(), of_dgamma.data(), of_dbeta.data());
+    run_ref(BasicBackward<double>{at.problem(), at.rows, to_double(x).data(), to_double(y).data(), to_double(dy).data(),
+                                  to_double(mean).data(), to_double(variance).data(), to_double(gamma).data(), of_dx.data(), nullptr,
+                                  of_dgamma.data(), of_dbeta.data(), frozen});
     dx = to_float(of_dx), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta), dresidual = dy;
     for (std::size_t i = 0; i < dresidual.size(); ++i)
       if (at.relu && !(y[i] > 0)) dresidual[i] = 0;

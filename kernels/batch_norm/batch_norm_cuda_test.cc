@@ -335,7 +335,7 @@ TEST(BatchNormCudaRefusals, SayWhatAndWhy) {
     EXPECT_EQ(why(version, {8, 0.0}, 1), "eps=0 must be finite and positive");
     EXPECT_EQ(why(version, {8, std::nan("")}, 1), "eps=nan must be finite and positive");
     EXPECT_EQ(why(version, {int64_t{1} << 31}, 1), "2147483648 channels are more than a grid's 2147483647 blocks");
-    EXPECT_EQ(why(version, {1 << 20}, int64_t{1} << 40), "1099511627776 rows of 1048576 channels are more than 64 bits can count");
+    EXPECT_EQ(why(version, {1 << 20}, int64_t{1} << 40), "1099511627776 rows of 1048576 channels overflow a 64-bit size");
   }
   EXPECT_EQ(why(2, {8}, 65535 * 512), "");
   EXPECT_EQ(why(2, {8}, 65535 * 512 + 1), "33553921 rows are more than 65535 blocks of 512 rows");

@@ -83,47 +83,47 @@ SKEWBENCH_INLINE void normalise(const Column<N>& x, int64_t rows, lanes::Float<N
 }
 
 template <bool kRelu>
-void forward_training(const Problem& problem, int64_t rows, const float* x, const float* gamma, const float* beta, float* y, float* mean,
-                      float* variance) {
-  lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
+void forward_training(const ForwardTraining& a) {
+  lanes::for_each_block(a.problem.c, [&](int64_t first, auto width) {
     constexpr int N = width;
-    const Column<N> column{x + first, problem.c};
-    const Statistics<N> batch = statistics(column, rows);
+    const Column<N> column{a.x + first, a.problem.c};
+    const Statistics<N> batch = statistics(column, a.rows);
     lanes::Float<N> high, scale, shift;
     for (int j = 0; j < N; ++j) {
-      const double spread = batch.squares[j] / double(rows), factor = double(gamma[first + j]) / std::sqrt(spread + problem.eps);
+      const double spread = batch.squares[j] / double(a.rows), factor = double(a.gamma[first + j]) / std::sqrt(spread + a.problem.eps);
       high[j] = float(batch.mean[j]);
       scale[j] = float(factor);
-      shift[j] = float(double(beta[first + j]) - (batch.mean[j] - double(high[j])) * factor);
-      mean[first + j] = high[j];
-      variance[first + j] = float(spread);
+      shift[j] = float(double(a.beta[first + j]) - (batch.mean[j] - double(high[j])) * factor);
+      a.mean[first + j] = high[j];
+      a.variance[first + j] = float(spread);
     }
-    normalise<kRelu>(column, rows, high, scale, shift, y + first);
+    normalise<kRelu>(column, a.rows, high, scale, shift, a.y + first);
   });
 }
 
 template <bool kRelu>
-void forward_inference(const Problem& problem, int64_t rows, const float* x, const float* mean, const float* variance, const float* gamma,
-                       const float* beta, float* y) {
-  lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
+void forward_inference(const ForwardInference& a) {
+  lanes::for_each_block(a.problem.c, [&](int64_t first, auto width) {
     constexpr int N = width;
     lanes::Float<N> scale;
-    for (int j = 0; j < N; ++j) scale[j] = float(double(gamma[first + j]) / std::sqrt(double(variance[first + j]) + problem.eps));
-    normalise<kRelu>(Column<N>{x + first, problem.c}, rows, load<lanes::Float<N>>(mean + first), scale, load<lanes::Float<N>>(beta + first),
-                     y + first);
+    for (int j = 0; j < N; ++j) scale[j] = float(double(a.gamma[first + j]) / std::sqrt(double(a.variance[first + j]) + a.problem.eps));
+    normalise<kRelu>(Column<N>{a.x + first, a.problem.c}, a.rows, load<lanes::Float<N>>(a.mean + first), scale,
+                     load<lanes::Float<N>>(a.beta + first), a.y + first);
   });
 }
 
 /// With g = dy where y > 0 (everywhere without relu) and d = x - mean:
 /// dbeta = sum g, dgamma = rstd * sum g*d, dx = a*g + b*d + e with a, b, e constant per channel.
 template <bool kRelu>
-void backward(const Problem& problem, bool batch_statistics, int64_t rows, const float* x, const float* y, const float* dy,
-              const float* mean, const float* variance, const float* gamma, float* dx, float* dgamma, float* dbeta) {
-  lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
+void backward(const Backward& args, const float* dy) {
+  const int64_t rows = args.rows, c = args.problem.c;
+  const bool batch_statistics = !args.frozen;
+  float* const dx = args.dx;
+  lanes::for_each_block(c, [&](int64_t first, auto width) {
     constexpr int N = width;
     using Float = lanes::Float<N>;
-    const Column<N> xs{x + first, problem.c}, ys{y + first, problem.c}, dys{dy + first, problem.c};
-    const Float centre = load<Float>(mean + first);
+    const Column<N> xs{args.x + first, c}, ys{args.y + first, c}, dys{dy + first, c};
+    const Float centre = load<Float>(args.mean + first);
     auto gradient = [&](int64_t i) __attribute__((always_inline)) {
       if constexpr (kRelu) return ys.at(i) > 0.0f ? dys.at(i) : Float{};
       else return dys.at(i);
@@ -142,45 +142,58 @@ void backward(const Problem& problem, bool batch_statistics, int64_t rows, const
 
     Float a, b, e;
     for (int j = 0; j < N; ++j) {
-      const double rstd = 1 / std::sqrt(double(variance[first + j]) + problem.eps), scale = double(gamma[first + j]) * rstd;
+      const double rstd = 1 / std::sqrt(double(args.variance[first + j]) + args.problem.eps), scale = double(args.gamma[first + j]) * rstd;
       a[j] = float(scale);
       b[j] = batch_statistics ? float(-scale * rstd * rstd * product[j] / double(rows)) : 0.0f;
       e[j] = batch_statistics ? float(-scale * sum[j] / double(rows)) : 0.0f;
-      dgamma[first + j] = float(product[j] * rstd);
-      dbeta[first + j] = float(sum[j]);
+      args.dgamma[first + j] = float(product[j] * rstd);
+      args.dbeta[first + j] = float(sum[j]);
     }
     for (int64_t i = 0; i < rows; ++i) {
       Float value = a * gradient(i);
       if (batch_statistics) value = lanes::fma(a, gradient(i), lanes::fma(b, xs.at(i) - centre, e));
-      store(dx + first + i * problem.c, value);
+      store(dx + first + i * c, value);
     }
   });
 }
 
+/// A separate pass that adds the residual and then applies the ReLU.
+void add_residual(int64_t count, bool relu, const float* residual, float* y) {
+#pragma omp simd
+  for (int64_t i = 0; i < count; ++i) {
+    const float sum = y[i] + residual[i];
+    y[i] = relu && sum < 0 ? 0.0f : sum;
+  }
+}
+
+/// The gradient of add_residual().
+void residual_gradient(int64_t count, bool relu, const float* y, const float* dy, float* dresidual) {
+#pragma omp simd
+  for (int64_t i = 0; i < count; ++i) {
+    const float gradient = dy[i];
+    dresidual[i] = !relu || y[i] > 0 ? gradient : 0.0f;
+  }
+}
+
 }  // namespace
 
-void forward_training_host(const Problem& problem, int64_t rows, const float* x, const float* gamma, const float* beta, float* y,
-                           float* mean, float* variance) {
-  problem.validate(rows);
-  (problem.relu ? forward_training<true> : forward_training<false>)(problem, rows, x, gamma, beta, y, mean, variance);
+void run_host(const ForwardTraining& a) {
+  a.problem.validate(a.rows);
+  (a.problem.relu && !a.residual ? forward_training<true> : forward_training<false>)(a);
+  if (a.residual) add_residual(a.rows * a.problem.c, a.problem.relu, a.residual, a.y);
 }
 
-void forward_inference_host(const Problem& problem, int64_t rows, const float* x, const float* mean, const float* variance,
-                            const float* gamma, const float* beta, float* y) {
-  problem.validate(rows);
-  (problem.relu ? forward_inference<true> : forward_inference<false>)(problem, rows, x, mean, variance, gamma, beta, y);
+void run_host(const ForwardInference& a) {
+  a.problem.validate(a.rows);
+  (a.problem.relu && !a.residual ? forward_inference<true> : forward_inference<false>)(a);
+  if (a.residual) add_residual(a.rows * a.problem.c, a.problem.relu, a.residual, a.y);
 }
 
-void backward_training_host(const Problem& problem, int64_t rows, const float* x, const float* y, const float* dy, const float* mean,
-                            const float* variance, const float* gamma, float* dx, float* dgamma, float* dbeta) {
-  problem.validate(rows);
-  (problem.relu ? backward<true> : backward<false>)(problem, true, rows, x, y, dy, mean, variance, gamma, dx, dgamma, dbeta);
-}
-
-void backward_frozen_host(const Problem& problem, int64_t rows, const float* x, const float* y, const float* dy, const float* mean,
-                          const float* variance, const float* gamma, float* dx, float* dgamma, float* dbeta) {
-  problem.validate(rows);
-  (problem.relu ? backward<true> : backward<false>)(problem, false, rows, x, y, dy, mean, variance, gamma, dx, dgamma, dbeta);
+void run_host(const Backward& a) {
+  a.problem.validate(a.rows);
+  if (!a.dresidual) return (a.problem.relu ? backward<true> : backward<false>)(a, a.dy);
+  residual_gradient(a.rows * a.problem.c, a.problem.relu, a.y, a.dy, a.dresidual);
+  backward<false>(a, a.dresidual);
 }
 
 }  // namespace skewbench::batch_norm

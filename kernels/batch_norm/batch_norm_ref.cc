@@ -11,8 +11,17 @@ void Problem::validate(int64_t rows) const {
   REQUIRE(std::isfinite(eps) && eps > 0, "batch norm: eps={} must be finite and positive", eps);
 }
 
+/// Adds residual[at], if there is a residual, and applies the ReLU. NaN propagates.
 template <class T>
-void forward_training_ref(const Problem& problem, int64_t rows, const T* x, const T* gamma, const T* beta, T* y, T* mean, T* variance) {
+static T output(double normalised, bool relu, const T* residual, int64_t at) {
+  if (!residual) return T(relu && normalised <= 0 ? 0.0 : normalised);
+  const T sum = T(normalised) + residual[at];
+  return relu && sum < 0 ? T(0) : sum;
+}
+
+template <class T>
+void run_ref(const BasicForwardTraining<T>& a) {
+  const auto [problem, rows, x, gamma, beta, residual, y, mean, variance] = a;
   problem.validate(rows);
   const int64_t c = problem.c;
   for (int64_t j = 0; j < c; ++j) {
@@ -23,7 +32,7 @@ void forward_training_ref(const Problem& problem, int64_t rows, const T* x, cons
     const double spread = squares / double(rows), scale = double(gamma[j]) / std::sqrt(spread + problem.eps);
     for (int64_t i = 0; i < rows; ++i) {
       const double value = (double(x[i * c + j]) - centre) * scale + double(beta[j]);
-      y[i * c + j] = T(problem.relu && value <= 0 ? 0.0 : value);  // a NaN stays
+      y[i * c + j] = output(value, problem.relu, residual, i * c + j);
     }
     mean[j] = T(centre);
     variance[j] = T(spread);
@@ -31,66 +40,46 @@ void forward_training_ref(const Problem& problem, int64_t rows, const T* x, cons
 }
 
 template <class T>
-void forward_inference_ref(const Problem& problem, int64_t rows, const T* x, const T* mean, const T* variance, const T* gamma,
-                           const T* beta, T* y) {
+void run_ref(const BasicForwardInference<T>& a) {
+  const auto [problem, rows, x, mean, variance, gamma, beta, residual, y] = a;
   problem.validate(rows);
   const int64_t c = problem.c;
   for (int64_t i = 0; i < rows; ++i)
     for (int64_t j = 0; j < c; ++j) {
       const double scale = double(gamma[j]) / std::sqrt(double(variance[j]) + problem.eps);
       const double value = (double(x[i * c + j]) - double(mean[j])) * scale + double(beta[j]);
-      y[i * c + j] = T(problem.relu && value <= 0 ? 0.0 : value);
+      y[i * c + j] = output(value, problem.relu, residual, i * c + j);
     }
 }
-
-namespace {
 
 // With xhat = (x - mean) * rstd and g = dy where y > 0 (everywhere without relu):
 //   dbeta = sum g,  dgamma = sum g * xhat,
 //   dx = gamma * rstd * (g - dbeta/rows - xhat * dgamma/rows) through batch statistics, gamma * rstd * g through constants.
 template <class T>
-void backward(const Problem& problem, bool batch_statistics, int64_t rows, const T* x, const T* y, const T* dy, const T* mean,
-              const T* variance, const T* gamma, T* dx, T* dgamma, T* dbeta) {
-  problem.validate(rows);
-  const int64_t c = problem.c;
+void run_ref(const BasicBackward<T>& a) {
+  a.problem.validate(a.rows);
+  const int64_t c = a.problem.c;
   for (int64_t j = 0; j < c; ++j) {
-    const double rstd = 1 / std::sqrt(double(variance[j]) + problem.eps);
-    auto gradient = [&](int64_t i) { return problem.relu && !(y[i * c + j] > 0) ? 0.0 : double(dy[i * c + j]); };
-    auto normalised = [&](int64_t i) { return (double(x[i * c + j]) - double(mean[j])) * rstd; };
+    const double rstd = 1 / std::sqrt(double(a.variance[j]) + a.problem.eps);
+    auto gradient = [&](int64_t i) { return a.problem.relu && !(a.y[i * c + j] > 0) ? 0.0 : double(a.dy[i * c + j]); };
+    auto normalised = [&](int64_t i) { return (double(a.x[i * c + j]) - double(a.mean[j])) * rstd; };
     double sum = 0, product = 0;
-    for (int64_t i = 0; i < rows; ++i) {
+    for (int64_t i = 0; i < a.rows; ++i) {
       sum += gradient(i);
       product += gradient(i) * normalised(i);
     }
-    const double shift = batch_statistics ? sum / double(rows) : 0.0, slope = batch_statistics ? product / double(rows) : 0.0;
-    for (int64_t i = 0; i < rows; ++i) dx[i * c + j] = T(double(gamma[j]) * rstd * (gradient(i) - shift - normalised(i) * slope));
-    dgamma[j] = T(product);
-    dbeta[j] = T(sum);
+    const double shift = a.frozen ? 0.0 : sum / double(a.rows), slope = a.frozen ? 0.0 : product / double(a.rows);
+    for (int64_t i = 0; i < a.rows; ++i) {
+      if (a.dresidual) a.dresidual[i * c + j] = T(gradient(i));
+      a.dx[i * c + j] = T(double(a.gamma[j]) * rstd * (gradient(i) - shift - normalised(i) * slope));
+    }
+    a.dgamma[j] = T(product);
+    a.dbeta[j] = T(sum);
   }
 }
 
-}  // namespace
-
-template <class T>
-void backward_training_ref(const Problem& problem, int64_t rows, const T* x, const T* y, const T* dy, const T* mean, const T* variance,
-                           const T* gamma, T* dx, T* dgamma, T* dbeta) {
-  backward(problem, true, rows, x, y, dy, mean, variance, gamma, dx, dgamma, dbeta);
-}
-
-template <class T>
-void backward_frozen_ref(const Problem& problem, int64_t rows, const T* x, const T* y, const T* dy, const T* mean, const T* variance,
-                         const T* gamma, T* dx, T* dgamma, T* dbeta) {
-  backward(problem, false, rows, x, y, dy, mean, variance, gamma, dx, dgamma, dbeta);
-}
-
-#define INSTANTIATE(T)                                                                                                                  \
-  template void forward_training_ref(const Problem&, int64_t, const T*, const T*, const T*, T*, T*, T*);                                \
-  template void forward_inference_ref(const Problem&, int64_t, const T*, const T*, const T*, const T*, const T*, T*);                   \
-  template void backward_training_ref(const Problem&, int64_t, const T*, const T*, const T*, const T*, const T*, const T*, T*, T*, T*); \
-                                                                                                                                        \
-  template void backward_frozen_ref(const Problem&, int64_t, const T*, const T*, const T*, const T*, const T*, const T*, T*, T*, T*);
-INSTANTIATE(float)
-INSTANTIATE(double)
-#undef INSTANTIATE
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForwardTraining);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForwardInference);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackward);
 
 }  // namespace skewbench::batch_norm

@@ -17,7 +17,7 @@ TEST(BatchNormRef, HandComputed) {
   const Problem problem{2, 3.0};
   const float x[] = {1, 5, 3, 5}, gamma[] = {4, 9}, beta[] = {10, 7};
   float y[4], mean[2], variance[2];
-  forward_training_ref(problem, 2, x, gamma, beta, y, mean, variance);
+  run_ref(ForwardTraining{problem, 2, x, gamma, beta, nullptr, y, mean, variance});
   const float want[] = {8, 7, 12, 7}, want_mean[] = {2, 5}, want_variance[] = {1, 0};
   EXPECT_TRUE(same_bits(y, want));
   EXPECT_TRUE(same_bits(mean, want_mean));
@@ -27,12 +27,12 @@ TEST(BatchNormRef, HandComputed) {
   // dy = (1, 0): dbeta = 1, dgamma = -1/2, dx = 4/2 * (g - 1/2 - xhat * (-1/4)) with xhat = -1/2, +1/2.
   const float dy[] = {1, 0, 0, 0};
   float dx[4], dgamma[2], dbeta[2];
-  backward_training_ref<float>(problem, 2, x, nullptr, dy, mean, variance, gamma, dx, dgamma, dbeta);
+  run_ref(Backward{problem, 2, x, nullptr, dy, mean, variance, gamma, dx, nullptr, dgamma, dbeta});
   EXPECT_EQ(dx[0], 0.75f);
   EXPECT_EQ(dx[2], -0.75f);
   EXPECT_EQ(dgamma[0], -0.5f);
   EXPECT_EQ(dbeta[0], 1);
-  backward_frozen_ref<float>(problem, 2, x, nullptr, dy, mean, variance, gamma, dx, dgamma, dbeta);
+  run_ref(Backward{problem, 2, x, nullptr, dy, mean, variance, gamma, dx, nullptr, dgamma, dbeta, true});
   EXPECT_EQ(dx[0], 2);
   EXPECT_EQ(dx[2], 0);
   EXPECT_EQ(dgamma[0], -0.5f);
@@ -49,14 +49,17 @@ TEST(BatchNormRef, GradientsAreCentralDifferences) {
       const Doubles given_variance{0.5, 1.0, 2.0};
       Doubles y(dy.size()), dx(dy.size()), mean(given_mean), variance(given_variance), dgamma(3), dbeta(3);
       auto loss = [&] {
-        if (frozen) forward_inference_ref(problem, rows, x.data(), mean.data(), variance.data(), gamma.data(), beta.data(), y.data());
-        else forward_training_ref(problem, rows, x.data(), gamma.data(), beta.data(), y.data(), mean.data(), variance.data());
+        if (frozen)
+          run_ref(BasicForwardInference<double>{problem, rows, x.data(), mean.data(), variance.data(), gamma.data(), beta.data(), nullptr,
+                                                y.data()});
+        else
+          run_ref(BasicForwardTraining<double>{problem, rows, x.data(), gamma.data(), beta.data(), nullptr, y.data(), mean.data(),
+                                               variance.data()});
         return test_arrays::dot(y, dy);
       };
       loss();
-      (frozen ? backward_frozen_ref<double> : backward_training_ref<double>)(problem, rows, x.data(), y.data(), dy.data(), mean.data(),
-                                                                             variance.data(), gamma.data(), dx.data(), dgamma.data(),
-                                                                             dbeta.data());
+      run_ref(BasicBackward<double>{problem, rows, x.data(), y.data(), dy.data(), mean.data(), variance.data(), gamma.data(), dx.data(),
+                                    nullptr, dgamma.data(), dbeta.data(), frozen});
       EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx)) << relu << frozen;
       EXPECT_TRUE(test_arrays::gradient_matches(loss, gamma, dgamma)) << relu << frozen;
       EXPECT_TRUE(test_arrays::gradient_matches(loss, beta, dbeta)) << relu << frozen;
@@ -67,18 +70,22 @@ TEST(BatchNormRef, GradientsAreCentralDifferences) {
 
 struct OnHost {
   OnHost(const Case& at, const Expected& e)
-      : y(at.size(), 1), mean(at.c, 1), variance(at.c, 1), dx(at.size(), 1), dgamma(at.c, 1), dbeta(at.c, 1) {
+      : y(at.size(), 1), mean(at.c, 1), variance(at.c, 1), dx(at.size(), 1), dgamma(at.c, 1), dbeta(at.c, 1), dresidual(at.size(), 1) {
+    const float* const residual = at.add ? e.residual.data() : nullptr;
     const Floats x = e.x, dy = e.dy;
     if (e.frozen)
-      forward_inference_host(at.problem(), at.rows, e.x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(), y.data());
-    else forward_training_host(at.problem(), at.rows, e.x.data(), e.gamma.data(), e.beta.data(), y.data(), mean.data(), variance.data());
-    (e.frozen ? backward_frozen_host : backward_training_host)(at.problem(), at.rows, e.x.data(), e.y.data(), e.dy.data(), e.mean.data(),
-                                                               e.variance.data(), e.gamma.data(), dx.data(), dgamma.data(), dbeta.data());
+      run_host(ForwardInference{at.problem(), at.rows, e.x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(),
+                                residual, y.data()});
+    else
+      run_host(ForwardTraining{at.problem(), at.rows, e.x.data(), e.gamma.data(), e.beta.data(), residual, y.data(), mean.data(),
+                               variance.data()});
+    run_host(Backward{at.problem(), at.rows, e.x.data(), e.y.data(), e.dy.data(), e.mean.data(), e.variance.data(), e.gamma.data(),
+                      dx.data(), at.add ? dresidual.data() : nullptr, dgamma.data(), dbeta.data(), e.frozen});
     const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
-    for (const auto* output : {&y, &mean, &variance, &dx, &dgamma, &dbeta}) EXPECT_TRUE(output->guards_intact());
+    for (const auto* output : {&y, &mean, &variance, &dx, &dgamma, &dbeta, &dresidual}) EXPECT_TRUE(output->guards_intact());
   }
-  Guarded<float> y, mean, variance, dx, dgamma, dbeta;
+  Guarded<float> y, mean, variance, dx, dgamma, dbeta, dresidual;
 };
 
 TEST(BatchNormHost, EqualsTheReference) {
@@ -109,18 +116,20 @@ TEST(BatchNormHost, EqualsTheReference) {
                           {4096, 32, -1e4, 1},
                           {777, 16, 1e-3, 1e-6, 1e-12}};
   for (const auto& [rows, c, mean, spread, eps] : shapes)
-    for (int flags = 0; flags < 4; ++flags) {
-      const Case at{rows, c, (flags & 1) != 0, false, mean, spread, eps};
+    for (int flags = 0; flags < (rows < 200 ? 8 : 4); ++flags) {
+      const Case at{rows, c, (flags & 1) != 0, (flags & 4) != 0, mean, spread, eps};
       SCOPED_TRACE(at.text());
       const Expected e(at, flags & 2);
       const OnHost got(at, e), again(at, e);
       EXPECT_TRUE(test_arrays::within(got.y.span(), e.y, e.y_size, 8));
       if (!e.frozen) e.expect_statistics(at, got.mean.span(), got.variance.span());
       e.expect_backward(got.dx.span(), got.dgamma.span(), got.dbeta.span());
+      EXPECT_TRUE(!at.add || test_arrays::same_numbers(got.dresidual.span(), e.dresidual));
       EXPECT_TRUE(same_bits(again.y.span(), got.y.span()));
       if (!e.frozen) continue;
       Floats x = e.x;
-      forward_inference_host(at.problem(), rows, x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(), x.data());
+      run_host(ForwardInference{at.problem(), rows, x.data(), e.mean.data(), e.variance.data(), e.gamma.data(), e.beta.data(),
+                                at.add ? e.residual.data() : nullptr, x.data()});
       EXPECT_TRUE(same_bits(x, got.y.span())) << "in place";
     }
 }
@@ -156,7 +165,9 @@ TEST(BatchNormHost, ANaNStaysInItsChannelAndPassesTheRelu) {
 
 TEST(BatchNormRefusals, SayWhatAndWhy) {
   float v[4] = {};
-  auto run = [&](Problem problem, int64_t rows) { return refusal([&] { forward_training_host(problem, rows, v, v, v, v, v, v); }); };
+  auto run = [&](Problem problem, int64_t rows) {
+    return refusal([&] { run_host(ForwardTraining{problem, rows, v, v, v, nullptr, v, v, v}); });
+  };
   EXPECT_EQ(run({0}, 1), "batch norm: c=0 and rows=1 must be positive");
   EXPECT_EQ(run({1}, 0), "batch norm: c=1 and rows=0 must be positive");
   EXPECT_EQ(run({1, 0.0}, 1), "batch norm: eps=0 must be finite and positive");

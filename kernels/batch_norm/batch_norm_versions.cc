@@ -14,7 +14,7 @@ std::string check_sizes(const Problem& p, int64_t rows) {
   if (p.c < 1 || rows < 1) return fmt::format("c={} and rows={} must be positive", p.c, rows);
   if (!(std::isfinite(p.eps) && p.eps > 0)) return fmt::format("eps={} must be finite and positive", p.eps);
   if (p.c > kMostBlocks) return fmt::format("{} channels are more than a grid's {} blocks", p.c, kMostBlocks);
-  if (product({rows, p.c, 8}) < 0) return fmt::format("{} rows of {} channels are more than 64 bits can count", rows, p.c);
+  if (product({rows, p.c, 8}) < 0) return fmt::format("{} rows of {} channels overflow a 64-bit size", rows, p.c);
   return "";
 }
 
@@ -57,7 +57,7 @@ std::string why_not(const Arguments& a) {
                           [&] { return version < 5 ? check_separate_addition(a) : ""; });
 }
 
-// What the parts hand over, three terms a channel forward and two backward, and three coefficients a channel.
+// Scratch memory per channel: three partial terms per part (two in the backward pass) and three coefficients.
 template <int version, class Arguments>
 int64_t parts_bytes(const Arguments& a) {
   return (parts_of_rows(version, a.problem, a.rows) * (std::is_same_v<Arguments, Backward> ? 2 : 3) + 3) * a.problem.c * 4;
@@ -96,5 +96,8 @@ device::Versions<Backward> backward_training_versions() {
   return {"batch_norm_backward_training", kBackwardTraining, kPreferred, &kCudnnBackward};
 }
 device::Versions<Backward> backward_frozen_versions() { return {"batch_norm_backward_frozen", kBackwardFrozen, kPreferred}; }
+
+const device::Registered kRegistered(forward_training_versions(), forward_inference_versions(), backward_training_versions(),
+                                     backward_frozen_versions());
 
 }  // namespace skewbench::batch_norm

@@ -19,9 +19,9 @@ TEST(BatchRenormCuda, AgainstReference) {
     const auto mean = normals<float>(c, 3), running_mean = normals<float>(c, 4), gamma = normals<float>(c, 5), beta = normals<float>(c, 6);
     AlignedVector<float> r(mean.size()), d = r, scale = r, shift = r, dgamma = r;
     const RenormLimits limits{2, 1.5};
-    renormalise_ref(c, 1e-3, limits, mean.data(), variance.data(), running_mean.data(), running_variance.data(), gamma.data(), beta.data(),
-                    r.data(), d.data(), scale.data(), shift.data());
-    renormalise_backward_ref(c, r.data(), d.data(), mean.data(), beta.data(), dgamma.data());
+    run_ref(Renormalise{c, 1e-3, limits, mean.data(), variance.data(), running_mean.data(), running_variance.data(), gamma.data(),
+                        beta.data(), r.data(), d.data(), scale.data(), shift.data()});
+    run_ref(RenormaliseBackward{c, r.data(), d.data(), mean.data(), beta.data(), dgamma.data()});
 
     const DeviceArray<float> in[] = {DeviceArray<float>(mean),         DeviceArray<float>(variance),
                                      DeviceArray<float>(running_mean), DeviceArray<float>(running_variance),

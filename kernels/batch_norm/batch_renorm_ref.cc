@@ -6,8 +6,8 @@
 namespace skewbench::batch_norm {
 
 template <class T>
-void renormalise_ref(int64_t c, double eps, const RenormLimits& limits, const T* mean, const T* variance, const T* running_mean,
-                     const T* running_variance, const T* gamma, const T* beta, T* r, T* d, T* scale, T* shift) {
+void run_ref(const BasicRenormalise<T>& a) {
+  const auto [c, eps, limits, mean, variance, running_mean, running_variance, gamma, beta, r, d, scale, shift] = a;
   for (int64_t j = 0; j < c; ++j) {
     const double sigma = std::sqrt(double(variance[j]) + eps), running = std::sqrt(double(running_variance[j]) + eps);
     const double ratio = std::clamp(sigma / running, 1 / limits.r, limits.r);
@@ -20,15 +20,15 @@ void renormalise_ref(int64_t c, double eps, const RenormLimits& limits, const T*
 }
 
 template <class T>
-void renormalise_backward_ref(int64_t c, const T* r, const T* d, const T* dscale, const T* dshift, T* dgamma) {
+void run_ref(const BasicRenormaliseBackward<T>& a) {
+  const auto [c, r, d, dscale, dshift, dgamma] = a;
   for (int64_t j = 0; j < c; ++j) dgamma[j] = T(double(r[j]) * double(dscale[j]) + double(d[j]) * double(dshift[j]));
 }
 
-template void renormalise_ref(int64_t, double, const RenormLimits&, const float*, const float*, const float*, const float*, const float*,
-                              const float*, float*, float*, float*, float*);
-template void renormalise_ref(int64_t, double, const RenormLimits&, const double*, const double*, const double*, const double*,
-                              const double*, const double*, double*, double*, double*, double*);
-template void renormalise_backward_ref(int64_t, const float*, const float*, const float*, const float*, float*);
-template void renormalise_backward_ref(int64_t, const double*, const double*, const double*, const double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicRenormalise);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicRenormaliseBackward);
+
+void run_host(const Renormalise& a) { run_ref(a); }
+void run_host(const RenormaliseBackward& a) { run_ref(a); }
 
 }  // namespace skewbench::batch_norm

@@ -6,7 +6,7 @@ namespace {
 
 template <class Arguments>
 std::string check_channels(const Arguments& a) {
-  return a.c < 1 || a.c > device::kMostBlocks ? fmt::format("{} channels: there may be 1 to {}", a.c, device::kMostBlocks) : "";
+  return a.c < 1 || a.c > device::kMostBlocks ? fmt::format("{} channels: the range is 1 to {}", a.c, device::kMostBlocks) : "";
 }
 
 template <class Arguments>
@@ -18,5 +18,7 @@ device::Versions<Renormalise> renormalise_versions() { return {"renormalise", kR
 device::Versions<RenormaliseBackward> renormalise_backward_versions() {
   return {"renormalise_backward", kRenormalise<RenormaliseBackward>, {{"channel_per_thread"}}};
 }
+
+const device::Registered kRenormRegistered(renormalise_versions(), renormalise_backward_versions());
 
 }  // namespace skewbench::batch_norm

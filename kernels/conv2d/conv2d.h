@@ -2,13 +2,14 @@
 //
 //   y[n,p,q,k] = bias[k] + sum over r,s,c of filter[k,r,s,c] * x[n, p*stride - pad + r, q*stride - pad + s, c]
 //
-// Activations are NHWC, filters KRSC, both float32 and dense; x outside the image counts as zero.
+// Activations are dense NHWC and filters dense KRSC. x is zero outside the image. Outputs must not overlap inputs.
 #pragma once
 
 #include <cstdint>
 #include <memory>
 
 #include "kernels/base/aligned.h"
+#include "kernels/device/versions.h"
 
 namespace skewbench::conv2d {
 
@@ -27,57 +28,79 @@ struct Problem {
   int64_t y_size(int64_t n) const { return n * p() * q() * k; }
   /// 2 x multiply-adds, taps that fall on the padding included. Each of the two gradients costs the same.
   double flops_forward(int64_t n) const;
-  /// The same without those taps, and for 3x3 at stride 1 without what Winograd's algorithm saves: no version needs less.
+  /// A lower bound for all versions: excludes taps on the padding and, for 3x3 at stride 1, the work that Winograd's algorithm saves.
   double least_flops_forward(int64_t n) const;
   /// Throws Error unless all extents are positive, 0 <= pad < min(r, s), the filter fits into the padded image and
   /// no tensor of one image exceeds 2^31 elements.
   void validate() const;
+  bool operator==(const Problem&) const = default;
 };
 
-/// Plain loops with double accumulators, T = float or double. x [n,h,w,c], filter [k,r,s,c], bias [k] or null, y [n,p,q,k].
-template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* filter, const T* bias, T* y);
-
-/// dx [n,h,w,c] = gradient of <dy, y> with respect to x; overwrites dx.
-template <class T>
-void backward_input_ref(const Problem& problem, int64_t n, const T* dy, const T* filter, T* dx);
-
-/// dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
-template <class T>
-void backward_filter_ref(const Problem& problem, int64_t n, const T* x, const T* dy, T* dfilter, T* dbias);
-
-/// The CPU production version of one layer, for any batch size, on the calling thread.
+/// Caches oneDNN's primitives and the re-laid filters between calls of run_host(). A plan belongs to one layer and one thread. It is
+/// optional: without one, every call does that work again. The reference and the CUDA versions ignore it.
 ///
-/// Plans are made at the first call with a batch size and kept. The same call on the same data gives the same bits;
-/// different batch sizes may sum in different orders. Scratch memory is shared by all layers of a thread. An object
-/// may be used by one thread at a time. No output may overlap an input.
-class Host {
+/// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders.
+class HostPlan {
  public:
-  /// `relu`: forward() returns max(y, 0); a backward call then wants dy with the zeros of y already applied.
-  /// `needs_input_gradient` false: backward_input() is refused (first layer of a network).
-  Host(const Problem& problem, bool has_bias, bool relu, bool needs_input_gradient);
-  ~Host();
-  Host(Host&&) noexcept;
-  Host& operator=(Host&&) noexcept;
+  HostPlan(const Problem& problem, bool has_bias, bool relu);  ///< calls that use the plan must match these
+  ~HostPlan();
 
-  /// Announces the parameters of the calls that follow; call it after every change of them. The filter is brought into
-  /// the layout of forward() or backward_input() when the first such call comes, so both arrays must stay valid
-  /// and unchanged until the next set_filter(). `bias` is ignored without has_bias.
-  void set_filter(const float* filter, const float* bias);
+  /// Discards the re-laid filters. Call it whenever the filter changes.
+  void parameters_changed();
 
-  void forward(int64_t n, const float* x, float* y);           ///< x [n,h,w,c] -> y [n,p,q,k]
-  void backward_input(int64_t n, const float* dy, float* dx);  ///< dy [n,p,q,k] -> dx [n,h,w,c], overwritten
-  /// x, dy -> dfilter [k,r,s,c] and dbias [k] (ignored without has_bias), overwritten. Needs no set_filter().
-  void backward_filter(int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
-
-  const Problem& problem() const;
-
- private:
   struct State;
-  std::unique_ptr<State> state_;
+  const std::unique_ptr<State> state;
 };
 
-/// A forward pass and filter gradient of our own, for shapes and processors on which it was measured to beat oneDNN. Host takes it there.
+/// y = convolution of x + bias. With `relu`, y = max(y, 0), and the caller must mask dy before the backward passes.
+template <class T>
+struct BasicForward {
+  Problem problem;
+  int64_t n;
+  const T* x;       ///< [n, h, w, c]
+  const T* filter;  ///< [k, r, s, c]
+  const T* bias;    ///< [k] or null
+  T* y;             ///< [n, p, q, k], overwritten
+  bool relu = false;
+  HostPlan* plan = nullptr;
+  int64_t bytes_read() const { return 4 * (problem.x_size(n) + problem.filter_size() + (bias ? problem.k : 0)); }
+  int64_t bytes_written() const { return 4 * problem.y_size(n); }
+  double flops() const { return problem.flops_forward(n); }
+};
+SKEWBENCH_OPERATION(Forward, forward_versions);
+
+/// dx = gradient of <dy, y> with respect to x.
+template <class T>
+struct BasicBackwardInput {
+  Problem problem;
+  int64_t n;
+  const T* dy;      ///< [n, p, q, k]
+  const T* filter;  ///< [k, r, s, c]
+  T* dx;            ///< [n, h, w, c], overwritten
+  HostPlan* plan = nullptr;
+  int64_t bytes_read() const { return 4 * (problem.y_size(n) + problem.filter_size()); }
+  int64_t bytes_written() const { return 4 * problem.x_size(n); }
+  double flops() const { return problem.flops_forward(n); }
+};
+SKEWBENCH_OPERATION(BackwardInput, backward_input_versions);
+
+/// Gradients of the filter and of the bias.
+template <class T>
+struct BasicBackwardFilter {
+  Problem problem;
+  int64_t n;
+  const T* x;   ///< [n, h, w, c]
+  const T* dy;  ///< [n, p, q, k]
+  T* dfilter;   ///< [k, r, s, c], overwritten
+  T* dbias;     ///< [k], overwritten, or null
+  HostPlan* plan = nullptr;
+  int64_t bytes_read() const { return 4 * (problem.x_size(n) + problem.y_size(n)); }
+  int64_t bytes_written() const { return 4 * (problem.filter_size() + (dbias ? problem.k : 0)); }
+  double flops() const { return problem.flops_forward(n); }
+};
+SKEWBENCH_OPERATION(BackwardFilter, backward_filter_versions);
+
+/// A hand-written CPU convolution. run_host() uses it for the shapes and processors on which it was measured to beat oneDNN.
 struct OwnVersion {
   const char* name;
   bool (*takes)(const Problem& problem);
@@ -87,9 +110,9 @@ struct OwnVersion {
   void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias, bool relu, float* y);
   /// x, dy -> dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
-  bool turns_filter = false;  ///< at stride 1: forward() of dy with the turned filter wins, too
-  double error = 4;           ///< at most, in epsilons of the sum of the terms' magnitudes; above 4 small integers are not exact
-  /// dy and the KRSC filter -> dx [n,h,w,c], overwritten. Null: forward() with the turned filter, or oneDNN.
+  bool turns_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
+  double error = 4;           ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
+  /// Computes dx [n,h,w,c] from dy and the KRSC filter. If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;
 };
 
@@ -99,7 +122,7 @@ extern const OwnVersion winograd_4x4;
 extern const OwnVersion register_blocks;  ///< conv2d_register_blocks.cc
 extern const OwnVersion sample_lanes;     ///< conv2d_sample_lanes.cc
 
-/// Which of them Host takes for a shape; null: oneDNN.
+/// Returns the version that run_host() uses for a shape, or null for oneDNN.
 const OwnVersion* own_version(const Problem& problem);
 
 }  // namespace skewbench::conv2d

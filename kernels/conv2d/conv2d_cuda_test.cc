@@ -10,13 +10,11 @@ namespace {
 
 using namespace product_tests;
 using test_arrays::refusal;
-using test_arrays::run_version;
 
-struct Conv2dCase {
+struct Case {
   int64_t n;
   Problem problem;  // h w c k r s stride pad
 };
-using Case = Conv2dCase;
 
 const Case kCases[] = {
     // one element of everything; image edges; strides that do and do not divide, and one that is larger than the image
@@ -69,70 +67,6 @@ std::string text(const Case& at) {
 
 Sizes sizes(const Case& at) { return {at.problem.x_size(at.n), at.problem.filter_size(), at.problem.k, at.problem.y_size(at.n)}; }
 
-struct ForwardDirection {
-  using Version = device::Version<Forward>;
-  using Case = Conv2dCase;
-  static constexpr const char* kName = "convolution";
-  static Array reference(const Case& at, const Inputs& in, Extras extras) {
-    Array y(static_cast<std::size_t>(at.problem.y_size(at.n)));
-    forward_ref(at.problem, at.n, in.x.data(), in.filter.data(), extras.bias ? in.bias.data() : nullptr, y.data());
-    if (extras.relu)
-      for (float& value : y) value = value <= 0 ? 0 : value;
-    return y;
-  }
-  template <class Input>
-  static std::vector<float> run(const Version& version, const Case& at, const Inputs& in, Extras extras, int64_t shift, Input input) {
-    const auto x = input(in.x), filter = input(in.filter), bias = input(in.bias);
-    DeviceArray<float> y(at.problem.y_size(at.n), shift);
-    run_version(version, kName,
-                Forward{at.problem, at.n, x.data(), filter.data(), extras.bias ? bias.data() : nullptr, y.data(), extras.relu});
-    EXPECT_TRUE(x.intact() && filter.intact() && bias.intact() && y.intact());
-    return y.download();
-  }
-};
-
-struct InputDirection {
-  using Version = device::Version<BackwardInput>;
-  using Case = Conv2dCase;
-  static constexpr const char* kName = "convolution's input gradient";
-  static Array reference(const Case& at, const Inputs& in, Extras) {
-    Array dx(static_cast<std::size_t>(at.problem.x_size(at.n)));
-    backward_input_ref(at.problem, at.n, in.dy.data(), in.filter.data(), dx.data());
-    return dx;
-  }
-  template <class Input>
-  static std::vector<float> run(const Version& version, const Case& at, const Inputs& in, Extras, int64_t shift, Input input) {
-    const auto dy = input(in.dy), filter = input(in.filter);
-    DeviceArray<float> dx(at.problem.x_size(at.n), shift);
-    run_version(version, kName, BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data()});
-    EXPECT_TRUE(dy.intact() && filter.intact() && dx.intact());
-    return dx.download();
-  }
-};
-
-struct FilterDirection {
-  using Version = device::Version<BackwardFilter>;
-  using Case = Conv2dCase;
-  static constexpr const char* kName = "convolution's filter gradient";
-  static Array reference(const Case& at, const Inputs& in, Extras extras) {
-    Array dfilter(static_cast<std::size_t>(at.problem.filter_size())), dbias(static_cast<std::size_t>(at.problem.k));
-    backward_filter_ref(at.problem, at.n, in.x.data(), in.dy.data(), dfilter.data(), extras.bias ? dbias.data() : nullptr);
-    if (extras.bias) dfilter.insert(dfilter.end(), dbias.begin(), dbias.end());
-    return dfilter;
-  }
-  template <class Input>
-  static std::vector<float> run(const Version& version, const Case& at, const Inputs& in, Extras extras, int64_t shift, Input input) {
-    const auto x = input(in.x), dy = input(in.dy);
-    DeviceArray<float> dfilter(at.problem.filter_size(), shift), dbias(at.problem.k, shift);
-    run_version(version, kName,
-                BackwardFilter{at.problem, at.n, x.data(), dy.data(), dfilter.data(), extras.bias ? dbias.data() : nullptr});
-    EXPECT_TRUE(x.intact() && dy.intact() && dfilter.intact() && dbias.intact());
-    std::vector<float> result = dfilter.download(), bias = dbias.download();
-    if (extras.bias) result.insert(result.end(), bias.begin(), bias.end());
-    return result;
-  }
-};
-
 const Shapes<Case> kShapes{.all = cases(),
                            // Split forward, in the input gradient, and in the filter gradient.
                            .random = {{1, {5, 5, 32, 8, 3, 3, 1, 1}}, {1, {5, 4, 4, 64, 3, 3, 2, 1}}, {1, {17, 16, 3, 8, 2, 2, 1, 0}}},
@@ -144,9 +78,9 @@ const Shapes<Case> kShapes{.all = cases(),
                                         {1, {2, 5, 4, 4, 1, 3, 1, 0}}},
                            .quads = {1, {9, 8, 4, 12, 3, 3, 1, 1}},
                            .turns = {1, {8, 8, 5, 7, 3, 3, 1, 1}}};
-const bool kAdded[] = {add_tests<ForwardDirection>("Conv2dForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
-                       add_tests<InputDirection>("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
-                       add_tests<FilterDirection>("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
+const bool kAdded[] = {add_tests("Conv2dForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
+                       add_tests("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
+                       add_tests("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
 
 TEST(Conv2dCuda, DefaultsAreAccurateAndTakeWhatOthersRefuse) {
   const float x = 0;

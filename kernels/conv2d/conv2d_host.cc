@@ -50,7 +50,7 @@ struct LaidOutFilter {
   bool plain = false;  // layout is KRSC: the caller's array is used in place
   Relayout relayout;
   AlignedVector<float> copy;
-  bool current = false;  // copy holds the filter of the last set_filter()
+  bool current = false;  // false after parameters_changed()
 
   void fix(const desc& chosen, const desc& krsc) {
     layout = chosen;
@@ -98,11 +98,9 @@ const OwnVersion* own_version(const Problem& problem) {
   return nullptr;
 }
 
-struct Host::State {
+struct HostPlan::State {
   Problem problem;
-  bool has_bias, relu, needs_input_gradient;
-  const float* filter = nullptr;
-  const float* bias = nullptr;
+  bool has_bias, relu;
   const OwnVersion* own = nullptr;              // forward and gradients without oneDNN; then
   AlignedVector<float> own_filter, own_turned;  // take the places of forward_filter and backward_filter,
   bool own_filter_current = false, own_turned_current = false;
@@ -129,7 +127,7 @@ struct Host::State {
   FilterGradient& backward_filter_plan(int64_t n);
 };
 
-Plan& Host::State::forward_plan(int64_t n) {
+Plan& HostPlan::State::forward_plan(int64_t n) {
   if (const auto known = forward_plans.find(n); known != forward_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution", [&]() -> Plan& {
     const auto plan = forward_desc(n, forward_filter.layout.is_zero() ? any_filter() : forward_filter.layout);
@@ -143,7 +141,7 @@ Plan& Host::State::forward_plan(int64_t n) {
   });
 }
 
-Plan& Host::State::backward_input_plan(int64_t n) {
+Plan& HostPlan::State::backward_input_plan(int64_t n) {
   using dnnl::convolution_backward_data;
   if (const auto known = backward_input_plans.find(n); known != backward_input_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution's input gradient", [&]() -> Plan& {
@@ -159,7 +157,7 @@ Plan& Host::State::backward_input_plan(int64_t n) {
   });
 }
 
-FilterGradient& Host::State::backward_filter_plan(int64_t n) {
+FilterGradient& HostPlan::State::backward_filter_plan(int64_t n) {
   using dnnl::convolution_backward_weights;
   if (const auto known = backward_filter_plans.find(n); known != backward_filter_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution's filter gradient", [&]() -> FilterGradient& {
@@ -179,79 +177,81 @@ FilterGradient& Host::State::backward_filter_plan(int64_t n) {
   });
 }
 
-Host::Host(const Problem& problem, bool has_bias, bool relu, bool needs_input_gradient) {
+HostPlan::HostPlan(const Problem& problem, bool has_bias, bool relu) : state(std::make_unique<State>()) {
   problem.validate();
-  state_ = std::make_unique<State>();
-  state_->problem = problem;
-  state_->has_bias = has_bias;
-  state_->relu = relu;
-  state_->needs_input_gradient = needs_input_gradient;
-  state_->own = own_version(problem);
+  state->problem = problem;
+  state->has_bias = has_bias;
+  state->relu = relu;
+  state->own = own_version(problem);
 }
-Host::~Host() = default;
-Host::Host(Host&&) noexcept = default;
-Host& Host::operator=(Host&&) noexcept = default;
+HostPlan::~HostPlan() = default;
 
-const Problem& Host::problem() const { return state_->problem; }
-
-void Host::set_filter(const float* filter, const float* bias) {
-  REQUIRE(filter && (bias || !state_->has_bias), "convolution: set_filter() was given a null {}", filter ? "bias" : "filter");
-  state_->filter = filter;
-  state_->bias = bias;
-  state_->forward_filter.current = state_->backward_filter.current = state_->own_filter_current = state_->own_turned_current = false;
+void HostPlan::parameters_changed() {
+  state->forward_filter.current = state->backward_filter.current = state->own_filter_current = state->own_turned_current = false;
 }
 
-void Host::forward(int64_t n, const float* x, float* y) {
-  State& state = *state_;
+template <class Arguments>
+static void run_with_temporary_plan(Arguments a, bool has_bias, bool relu) {
+  HostPlan plan(a.problem, has_bias, relu);
+  a.plan = &plan;
+  run_host(a);
+}
+
+static void check_call(int64_t n, bool matches_plan) {
   REQUIRE(n > 0, "convolution: batch size {} must be positive", n);
-  REQUIRE(state.filter, "convolution: forward() before set_filter()");
+  REQUIRE(matches_plan, "convolution: the plan belongs to a different layer");
+}
+
+void run_host(const Forward& a) {
+  if (!a.plan) return run_with_temporary_plan(a, a.bias, a.relu);
+  HostPlan::State& state = *a.plan->state;
+  check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.bias) && state.relu == a.relu);
   if (state.own) {
     if (!state.own_filter_current) {
-      state.own->lay_out_filter(state.problem, state.filter, state.own_filter);
+      state.own->lay_out_filter(state.problem, a.filter, state.own_filter);
       state.own_filter_current = true;
     }
-    return state.own->forward(state.problem, n, x, state.own_filter.data(), state.has_bias ? state.bias : nullptr, state.relu, y);
+    return state.own->forward(state.problem, a.n, a.x, state.own_filter.data(), a.bias, state.relu, a.y);
   }
-  Plan& plan = state.forward_plan(n);
-  plan.set(0, x);
-  plan.set(1, state.forward_filter.get(state.filter));
-  plan.set(2, y);
-  if (state.has_bias) plan.set(3, state.bias);
+  Plan& plan = state.forward_plan(a.n);
+  plan.set(0, a.x);
+  plan.set(1, state.forward_filter.get(a.filter));
+  plan.set(2, a.y);
+  if (state.has_bias) plan.set(3, a.bias);
   plan.execute("a convolution");
 }
 
-void Host::backward_input(int64_t n, const float* dy, float* dx) {
-  State& state = *state_;
-  REQUIRE(n > 0, "convolution: batch size {} must be positive", n);
-  REQUIRE(state.needs_input_gradient, "convolution: backward_input() of a layer that was made without an input gradient");
-  REQUIRE(state.filter, "convolution: backward_input() before set_filter()");
-  if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, n, dy, state.filter, dx);
+void run_host(const BackwardInput& a) {
+  if (!a.plan) return run_with_temporary_plan(a, false, false);
+  HostPlan::State& state = *a.plan->state;
+  check_call(a.n, state.problem == a.problem);
+  if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
   if (state.own && state.own->turns_filter) {
     const Problem turned = turned_problem(state.problem);
-    if (!state.own_turned_current) state.own->lay_out_filter(turned, turn_filter(state.problem, state.filter).data(), state.own_turned);
+    if (!state.own_turned_current) state.own->lay_out_filter(turned, turn_filter(state.problem, a.filter).data(), state.own_turned);
     state.own_turned_current = true;
-    return state.own->forward(turned, n, dy, state.own_turned.data(), nullptr, false, dx);
+    return state.own->forward(turned, a.n, a.dy, state.own_turned.data(), nullptr, false, a.dx);
   }
-  Plan& plan = state.backward_input_plan(n);
-  plan.set(0, dy);
-  plan.set(1, state.backward_filter.get(state.filter));
-  plan.set(2, dx);
+  Plan& plan = state.backward_input_plan(a.n);
+  plan.set(0, a.dy);
+  plan.set(1, state.backward_filter.get(a.filter));
+  plan.set(2, a.dx);
   plan.execute("a convolution's input gradient");
 }
 
-void Host::backward_filter(int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
-  State& state = *state_;
-  REQUIRE(n > 0, "convolution: batch size {} must be positive", n);
-  REQUIRE(dfilter && (dbias || !state.has_bias), "convolution: backward_filter() was given a null {}", dfilter ? "dbias" : "dfilter");
-  if (state.own) return state.own->backward_filter(state.problem, n, x, dy, dfilter, state.has_bias ? dbias : nullptr);
-  FilterGradient& gradient = state.backward_filter_plan(n);
+void run_host(const BackwardFilter& a) {
+  if (!a.plan) return run_with_temporary_plan(a, a.dbias, false);
+  HostPlan::State& state = *a.plan->state;
+  check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.dbias));
+  if (state.own) return state.own->backward_filter(state.problem, a.n, a.x, a.dy, a.dfilter, a.dbias);
+  FilterGradient& gradient = state.backward_filter_plan(a.n);
   if (!gradient.plain) state.filter_gradient.resize(gradient.floats);
-  gradient.plan.set(0, x);
-  gradient.plan.set(1, dy);
-  gradient.plan.set(2, gradient.plain ? dfilter : state.filter_gradient.data());
-  if (state.has_bias) gradient.plan.set(3, dbias);
+  gradient.plan.set(0, a.x);
+  gradient.plan.set(1, a.dy);
+  gradient.plan.set(2, gradient.plain ? a.dfilter : state.filter_gradient.data());
+  if (state.has_bias) gradient.plan.set(3, a.dbias);
   gradient.plan.execute("a convolution's filter gradient");
-  if (!gradient.plain) gradient.relayout(state.filter_gradient.data(), dfilter);
+  if (!gradient.plain) gradient.relayout(state.filter_gradient.data(), a.dfilter);
 }
 
 }  // namespace skewbench::conv2d

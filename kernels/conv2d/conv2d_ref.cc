@@ -64,39 +64,36 @@ void check(const Problem& problem, int64_t n) {
 }  // namespace
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* filter, const T* bias, T* y) {
-  check(problem, n);
-  std::vector<double> sum(count(problem.y_size(n)), 0.0);
-  if (bias)
-    for (std::size_t i = 0; i < sum.size(); ++i) sum[i] = bias[i % count(problem.k)];
-  for_each_tap(problem, n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(iy)] += double(x[jx]) * double(filter[jf]); });
-  std::transform(sum.begin(), sum.end(), y, [](double value) { return T(value); });
+void run_ref(const BasicForward<T>& a) {
+  check(a.problem, a.n);
+  std::vector<double> sum(count(a.problem.y_size(a.n)), 0.0);
+  if (a.bias)
+    for (std::size_t i = 0; i < sum.size(); ++i) sum[i] = a.bias[i % count(a.problem.k)];
+  for_each_tap(a.problem, a.n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(iy)] += double(a.x[jx]) * double(a.filter[jf]); });
+  std::transform(sum.begin(), sum.end(), a.y, [&](double value) { return a.relu && T(value) < 0 ? T(0) : T(value); });
 }
 
 template <class T>
-void backward_input_ref(const Problem& problem, int64_t n, const T* dy, const T* filter, T* dx) {
-  check(problem, n);
-  std::vector<double> sum(count(problem.x_size(n)), 0.0);
-  for_each_tap(problem, n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(jx)] += double(dy[iy]) * double(filter[jf]); });
-  std::transform(sum.begin(), sum.end(), dx, [](double value) { return T(value); });
+void run_ref(const BasicBackwardInput<T>& a) {
+  check(a.problem, a.n);
+  std::vector<double> sum(count(a.problem.x_size(a.n)), 0.0);
+  for_each_tap(a.problem, a.n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(jx)] += double(a.dy[iy]) * double(a.filter[jf]); });
+  std::transform(sum.begin(), sum.end(), a.dx, [](double value) { return T(value); });
 }
 
 template <class T>
-void backward_filter_ref(const Problem& problem, int64_t n, const T* x, const T* dy, T* dfilter, T* dbias) {
-  check(problem, n);
-  std::vector<double> sum(count(problem.filter_size()), 0.0), bias_sum(count(problem.k), 0.0);
-  for_each_tap(problem, n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(jf)] += double(dy[iy]) * double(x[jx]); });
-  for (int64_t i = 0; i < problem.y_size(n); ++i) bias_sum[count(i % problem.k)] += double(dy[i]);
-  for (std::size_t i = 0; i < sum.size(); ++i) dfilter[i] = T(sum[i]);
-  if (dbias)
-    for (std::size_t i = 0; i < bias_sum.size(); ++i) dbias[i] = T(bias_sum[i]);
+void run_ref(const BasicBackwardFilter<T>& a) {
+  check(a.problem, a.n);
+  std::vector<double> sum(count(a.problem.filter_size()), 0.0), bias_sum(count(a.problem.k), 0.0);
+  for_each_tap(a.problem, a.n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(jf)] += double(a.dy[iy]) * double(a.x[jx]); });
+  for (int64_t i = 0; i < a.problem.y_size(a.n); ++i) bias_sum[count(i % a.problem.k)] += double(a.dy[i]);
+  for (std::size_t i = 0; i < sum.size(); ++i) a.dfilter[i] = T(sum[i]);
+  if (a.dbias)
+    for (std::size_t i = 0; i < bias_sum.size(); ++i) a.dbias[i] = T(bias_sum[i]);
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, const float*, const float*, float*);
-template void forward_ref(const Problem&, int64_t, const double*, const double*, const double*, double*);
-template void backward_input_ref(const Problem&, int64_t, const float*, const float*, float*);
-template void backward_input_ref(const Problem&, int64_t, const double*, const double*, double*);
-template void backward_filter_ref(const Problem&, int64_t, const float*, const float*, float*, float*);
-template void backward_filter_ref(const Problem&, int64_t, const double*, const double*, double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackwardInput);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackwardFilter);
 
 }  // namespace skewbench::conv2d

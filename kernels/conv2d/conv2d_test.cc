@@ -25,16 +25,16 @@ TEST(Conv2dRef, HandComputed) {
   const Problem problem{2, 2, 1, 1, 2, 2, 1, 1};
   const float x[] = {1, 2, 3, 4}, filter[] = {1, 10, 100, 1000}, bias[] = {0.5f};
   float y[9];
-  forward_ref(problem, 1, x, filter, bias, y);
+  run_ref(Forward{problem, 1, x, filter, bias, y});
   const float want[] = {1000.5f, 2100.5f, 200.5f, 3010.5f, 4321.5f, 402.5f, 30.5f, 43.5f, 4.5f};
   EXPECT_TRUE(same_bits(y, want));
 
   const float dy[] = {1, 0, 0, 0, 1, 0, 0, 0, 2};  // y[0,0] sees x[0,0] with 1000; y[1,1] all; y[2,2] sees x[1,1] with 1
   float dx[4], dfilter[4], dbias[1];
-  backward_input_ref(problem, 1, dy, filter, dx);
+  run_ref(BackwardInput{problem, 1, dy, filter, dx});
   const float want_dx[] = {1001, 10, 100, 1002};
   EXPECT_TRUE(same_bits(dx, want_dx));
-  backward_filter_ref(problem, 1, x, dy, dfilter, dbias);
+  run_ref(BackwardFilter{problem, 1, x, dy, dfilter, dbias});
   const float want_dfilter[] = {1 + 2 * 4, 2, 3, 4 + 1}, want_dbias[] = {4};
   EXPECT_TRUE(same_bits(dfilter, want_dfilter));
   EXPECT_TRUE(same_bits(dbias, want_dbias));
@@ -46,7 +46,7 @@ TEST(Conv2dRef, DeltaFilterShifts) {
   const auto x = normals<float>(problem.x_size(2), 0);
   Array<float> filter(std::size_t(problem.filter_size())), y(std::size_t(problem.y_size(2)));
   for (std::size_t k = 0; k < 2; ++k) filter[((k * 3 + 0) * 3 + 2) * 2 + k] = 1;
-  forward_ref<float>(problem, 2, x.data(), filter.data(), nullptr, y.data());
+  run_ref(Forward{problem, 2, x.data(), filter.data(), nullptr, y.data()});
   for (int64_t n = 0; n < 2; ++n)
     for (int64_t p = 0; p < 5; ++p)
       for (int64_t q = 0; q < 7; ++q)
@@ -61,7 +61,7 @@ TEST(Conv2dRef, LeastFlopsAreThoseOfTapsOnTheImage) {
     const int64_t n = 2;
     const Array<double> x(std::size_t(problem.x_size(n)), 1), filter(std::size_t(problem.filter_size()), 1);
     Array<double> y(std::size_t(problem.y_size(n)));  // of ones: how many products each is the sum of
-    forward_ref<double>(problem, n, x.data(), filter.data(), nullptr, y.data());
+    run_ref(BasicForward<double>{problem, n, x.data(), filter.data(), nullptr, y.data()});
     EXPECT_EQ(problem.least_flops_forward(n), 2 * std::accumulate(y.begin(), y.end(), 0.0));
   }
 }
@@ -74,11 +74,11 @@ TEST(Conv2dRef, GradientsAreCentralDifferences) {
     const auto dy = normals<double>(problem.y_size(n), 3);
     Array<double> y(dy.size()), dx(x.size()), dfilter(filter.size()), dbias(bias.size());
     auto loss = [&] {
-      forward_ref(problem, n, x.data(), filter.data(), bias.data(), y.data());
+      run_ref(BasicForward<double>{problem, n, x.data(), filter.data(), bias.data(), y.data()});
       return test_arrays::dot(y, dy);
     };
-    backward_input_ref(problem, n, dy.data(), filter.data(), dx.data());
-    backward_filter_ref(problem, n, x.data(), dy.data(), dfilter.data(), dbias.data());
+    run_ref(BasicBackwardInput<double>{problem, n, dy.data(), filter.data(), dx.data()});
+    run_ref(BasicBackwardFilter<double>{problem, n, x.data(), dy.data(), dfilter.data(), dbias.data()});
     EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
     EXPECT_TRUE(test_arrays::gradient_matches(loss, filter, dfilter));
     EXPECT_TRUE(test_arrays::gradient_matches(loss, bias, dbias));
@@ -210,23 +210,23 @@ struct Outputs {
       : y(problem.y_size(n), shift), dx(problem.x_size(n), shift), dfilter(problem.filter_size(), shift), dbias(problem.k, shift) {}
 };
 
-Outputs run_host(Host& host, int64_t n, const Inputs& in, int64_t shift = 0) {
-  Outputs out(host.problem(), n, shift);
+Outputs host_outputs(const Problem& problem, HostPlan* plan, int64_t n, const Inputs& in, int64_t shift = 0) {
+  Outputs out(problem, n, shift);
   const Inputs before = in;
-  host.set_filter(in.filter.data(), in.bias.data());
-  host.forward(n, in.x.data(), out.y.data());
-  host.backward_input(n, in.dy.data(), out.dx.data());
-  host.backward_filter(n, in.x.data(), in.dy.data(), out.dfilter.data(), out.dbias.data());
+  if (plan) plan->parameters_changed();
+  run_host(Forward{problem, n, in.x.data(), in.filter.data(), in.bias.data(), out.y.data(), false, plan});
+  run_host(BackwardInput{problem, n, in.dy.data(), in.filter.data(), out.dx.data(), plan});
+  run_host(BackwardFilter{problem, n, in.x.data(), in.dy.data(), out.dfilter.data(), out.dbias.data(), plan});
   for (const Guarded<float>* array : {&out.y, &out.dx, &out.dfilter, &out.dbias}) EXPECT_TRUE(array->guards_intact());
   EXPECT_TRUE(before.x == in.x && before.filter == in.filter && before.bias == in.bias && before.dy == in.dy);
   return out;
 }
 
-Outputs run_ref(const Problem& problem, int64_t n, const Inputs& in) {
+Outputs reference_outputs(const Problem& problem, int64_t n, const Inputs& in) {
   Outputs out(problem, n);
-  forward_ref(problem, n, in.x.data(), in.filter.data(), in.bias.data(), out.y.data());
-  backward_input_ref(problem, n, in.dy.data(), in.filter.data(), out.dx.data());
-  backward_filter_ref(problem, n, in.x.data(), in.dy.data(), out.dfilter.data(), out.dbias.data());
+  run_ref(Forward{problem, n, in.x.data(), in.filter.data(), in.bias.data(), out.y.data()});
+  run_ref(BackwardInput{problem, n, in.dy.data(), in.filter.data(), out.dx.data()});
+  run_ref(BackwardFilter{problem, n, in.x.data(), in.dy.data(), out.dfilter.data(), out.dbias.data()});
   return out;
 }
 
@@ -234,8 +234,8 @@ TEST_P(Conv2dHost, ExactOnIntegers) {
   const auto& [n, problem] = GetParam();
   const Inputs in{small_integers<float>(problem.x_size(n), 3, 0), small_integers<float>(problem.filter_size(), 2, 1),
                   small_integers<float>(problem.k, 9, 2), small_integers<float>(problem.y_size(n), 3, 3)};
-  Host host(problem, true, false, true);
-  const Outputs got = run_host(host, n, in, 1), want = run_ref(problem, n, in);
+  HostPlan plan(problem, true, false);
+  const Outputs got = host_outputs(problem, &plan, n, in, 1), want = reference_outputs(problem, n, in);
   EXPECT_TRUE(right(problem, got.y.span(), want.y.span()));
   EXPECT_TRUE(right(problem, got.dx.span(), want.dx.span()));
   EXPECT_TRUE(right(problem, got.dfilter.span(), want.dfilter.span()));
@@ -247,9 +247,9 @@ TEST_P(Conv2dHost, WithinBoundOnRandomNumbersAndTwiceTheSame) {
   const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), 1), normals<float>(problem.k, 2),
                   normals<float>(problem.y_size(n), 3)};
   const Inputs absolute{magnitudes(in.x), magnitudes(in.filter), magnitudes(in.bias), magnitudes(in.dy)};
-  Host host(problem, true, false, true);
-  const Outputs got = run_host(host, n, in), again = run_host(host, n, in);
-  const Outputs want = run_ref(problem, n, in), magnitude = run_ref(problem, n, absolute);
+  HostPlan plan(problem, true, false);
+  const Outputs got = host_outputs(problem, &plan, n, in), again = host_outputs(problem, nullptr, n, in);
+  const Outputs want = reference_outputs(problem, n, in), magnitude = reference_outputs(problem, n, absolute);
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias}) {
     EXPECT_TRUE(within((got.*member).span(), (want.*member).span(), (magnitude.*member).span(), error_of(problem)));
     EXPECT_TRUE(same_bits((again.*member).span(), (got.*member).span()));
@@ -261,15 +261,13 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
   const auto& [n, problem] = GetParam();
   const Inputs in{small_integers<float>(problem.x_size(n), 3, 4), small_integers<float>(problem.filter_size(), 2, 5),
                   small_integers<float>(problem.k, 9, 6), small_integers<float>(problem.y_size(n), 3, 7)};
-  Outputs want = run_ref(problem, n, in);
+  Outputs want = reference_outputs(problem, n, in);
 
-  Host plain(problem, false, true, false);
-  plain.set_filter(in.filter.data(), nullptr);
   Guarded<float> y(problem.y_size(n)), dfilter(problem.filter_size());
-  plain.forward(n, in.x.data(), y.data());
+  run_host(Forward{problem, n, in.x.data(), in.filter.data(), nullptr, y.data(), true});
   for (int64_t i = 0; i < problem.y_size(n); ++i) want.y.data()[i] = std::max(want.y.data()[i] - in.bias[std::size_t(i % problem.k)], 0.0f);
   EXPECT_TRUE(right(problem, y.span(), want.y.span()));
-  plain.backward_filter(n, in.x.data(), in.dy.data(), dfilter.data(), nullptr);
+  run_host(BackwardFilter{problem, n, in.x.data(), in.dy.data(), dfilter.data(), nullptr});
   EXPECT_TRUE(right(problem, dfilter.span(), want.dfilter.span()));
   EXPECT_TRUE(y.guards_intact() && dfilter.guards_intact());
 }
@@ -278,12 +276,12 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
 
 TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
   for (const Problem& problem : {Problem{8, 8, 16, 32, 3, 3, 1, 1}, Problem{9, 9, 1, 16, 5, 5, 1, 2}, Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
-    Host host(problem, true, false, true);
+    HostPlan plan(problem, true, false);
     for (uint32_t round = 0; round < 2; ++round)
       for (int64_t n : {3, 1, 8, 3}) {
         const Inputs in{small_integers<float>(problem.x_size(n), 3, round), small_integers<float>(problem.filter_size(), 2, 10 + round),
                         small_integers<float>(problem.k, 5, round), small_integers<float>(problem.y_size(n), 3, 20 + round)};
-        const Outputs got = run_host(host, n, in), want = run_ref(problem, n, in);
+        const Outputs got = host_outputs(problem, &plan, n, in), want = reference_outputs(problem, n, in);
         EXPECT_TRUE(right(problem, got.y.span(), want.y.span()));
         EXPECT_TRUE(right(problem, got.dx.span(), want.dx.span()));
         EXPECT_TRUE(right(problem, got.dfilter.span(), want.dfilter.span()));
@@ -296,34 +294,31 @@ TEST(Conv2dHostUse, ANaNInTheInputArrives) {
   auto x = normals<float>(problem.x_size(1), 0);
   const auto filter = normals<float>(problem.filter_size(), 1);
   x[0] = std::nanf("");
-  Host host(problem, false, false, false);
-  host.set_filter(filter.data(), nullptr);
   Array<float> y(std::size_t(problem.y_size(1)));
-  host.forward(1, x.data(), y.data());
+  run_host(Forward{problem, 1, x.data(), filter.data(), nullptr, y.data()});
   EXPECT_TRUE(std::isnan(y[0]));
 }
 
 // --- refusals ------------------------------------------------------------------------------------------------------
 
 TEST(Conv2dRefusals, SayWhatAndWhy) {
-  auto make = [](Problem problem) { return refusal([&] { Host(problem, true, false, true); }); };
+  auto make = [](Problem problem) { return refusal([&] { HostPlan(problem, true, false); }); };
   EXPECT_EQ(make({0, 5, 1, 1, 3, 3, 1, 1}), "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
   EXPECT_EQ(make({5, 5, 1, 1, 3, 3, 1, 3}), "convolution: pad=3 must be at least 0 and below the filter's r=3 and s=3");
   EXPECT_EQ(make({2, 5, 1, 1, 5, 5, 1, 1}), "convolution: a 5x5 filter does not fit into a 2x5 image with pad=1");
   EXPECT_EQ(make({5, 5, int64_t{1} << 31, 1, 3, 3, 1, 1}), "convolution: extent 2147483648 is not below 2^31");
   EXPECT_NE(make({1 << 16, 1 << 16, 1, 1, 3, 3, 1, 1}).find("2^31 elements"), std::string::npos);
 
-  Host host({5, 5, 1, 1, 3, 3, 1, 1}, true, false, false);
+  const Problem problem{5, 5, 1, 1, 3, 3, 1, 1};
+  HostPlan plan(problem, true, false);
   float values[25] = {}, out[25];
-  EXPECT_EQ(refusal([&] { host.forward(1, values, out); }), "convolution: forward() before set_filter()");
-  EXPECT_EQ(refusal([&] { host.set_filter(values, nullptr); }), "convolution: set_filter() was given a null bias");
-  EXPECT_EQ(refusal([&] { host.backward_filter(1, values, values, out, nullptr); }),
-            "convolution: backward_filter() was given a null dbias");
-  host.set_filter(values, values);
-  EXPECT_EQ(refusal([&] { host.forward(0, values, out); }), "convolution: batch size 0 must be positive");
-  EXPECT_EQ(refusal([&] { host.backward_input(1, values, out); }),
-            "convolution: backward_input() of a layer that was made without an input gradient");
-  EXPECT_EQ(refusal([&] { forward_ref<float>({5, 5, 1, 1, 3, 3, 1, 1}, -1, values, values, nullptr, out); }),
+  const auto error = [](const auto& arguments) { return refusal([&] { run_host(arguments); }); };
+  const std::string mismatch = "convolution: the plan belongs to a different layer";
+  EXPECT_EQ(error(Forward{problem, 1, values, values, nullptr, out, false, &plan}), mismatch);
+  EXPECT_EQ(error(BackwardInput{{4, 4, 1, 1, 3, 3, 1, 1}, 1, values, values, out, &plan}), mismatch);
+  EXPECT_EQ(error(BackwardFilter{problem, 1, values, values, out, nullptr, &plan}), mismatch);
+  EXPECT_EQ(error(Forward{problem, 0, values, values, values, out}), "convolution: batch size 0 must be positive");
+  EXPECT_EQ(refusal([&] { run_ref(Forward{{5, 5, 1, 1, 3, 3, 1, 1}, -1, values, values, nullptr, out}); }),
             "convolution: batch size -1 must be positive");
 }
 

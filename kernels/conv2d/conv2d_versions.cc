@@ -9,12 +9,12 @@ std::string check(const Problem& problem, int64_t n, std::initializer_list<devic
   if (std::string reason = device::objection_of([&] { problem.validate(); }); !reason.empty()) return reason;
   const auto [h, w, c, k, r, s, stride, pad] = problem;
   if (n < 1) return fmt::format("batch size {} must be positive", n);
-  // Indices inside an image and of taps are ints, with room for a block's tile and a split's depth, at most 2^29, behind them.
+  // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split, which is at most 2^29.
   constexpr int64_t kMostExtent = int64_t{1} << 28, kMostInside = int64_t{1} << 29, kMostStride = int64_t{1} << 15;
   if (std::max(h, w) >= kMostExtent || std::max(h * w, problem.p() * problem.q()) >= kMostInside || stride >= kMostStride)
     return fmt::format("h={} w={} stride={}: extents must be below 2^28, an image below 2^29 pixels, the stride below 2^15", h, w, stride);
   if (r * s * std::max(c, k) >= kMostInside) return fmt::format("c={} k={} r={} s={}: r s c and r s k must be below 2^29", c, k, r, s);
-  // Factor 4096: bytes, and room for what a split product and the bias gradient keep in the workspace.
+  // The factor 4096 leaves room for the element size and for the workspace of a split product and the bias gradient.
   if (product({4096, n, h, w, c}) < 0 || product({4096, n, problem.p(), problem.q(), k}) < 0)
     return fmt::format("n={} h={} w={} c={} k={}: the bytes of an array exceed 64 bits", n, h, w, c, k);
   return device::why_not_floats(arrays);
@@ -34,7 +34,7 @@ std::string tiled(const Arguments& a) {
                      blocks, device::kMostBlocks);
 }
 
-// The bias gradient's columns.
+// Scratch memory for the bias gradient's column sums.
 int64_t bias_bytes(const Forward&) { return 0; }
 int64_t bias_bytes(const BackwardInput&) { return 0; }
 int64_t bias_bytes(const BackwardFilter& a) {
@@ -56,7 +56,7 @@ const device::Version<Arguments> kVersions[] = {
     {5, "tf32", tiled<kTileSize>, parts<kTileSize>, launch<5>},
     {6, "3xtf32", tiled<kTileSize>, parts<kTileSize>, launch<6>},
 };
-// By cuDNN.
+// The mapping to cuDNN.
 template <class Arguments>
 device::ConvolutionShape shape(const Arguments& a) {
   const auto [h, w, c, k, r, s, stride, pad] = a.problem;
@@ -72,7 +72,7 @@ device::CudnnConvolution by_cudnn(const BackwardFilter& a) {
   return {device::CudnnConvolution::Direction::filter_gradient, shape(a), a.x, a.dy, a.dfilter, nullptr, a.dbias};
 }
 
-// Derived, not measured: of the versions with float32 products, async_copies is the only one that loads while it multiplies.
+// Chosen by reasoning, not measured: async_copies is the only float32 version that overlaps loads with arithmetic.
 constexpr device::Preferred kPreferred{{"async_copies", "direct"}};
 
 }  // namespace
@@ -86,5 +86,7 @@ device::Versions<BackwardInput> backward_input_versions() {
 device::Versions<BackwardFilter> backward_filter_versions() {
   return {"conv2d_backward_filter", kVersions<BackwardFilter>, kPreferred, device::cudnn_version<BackwardFilter, direct, by_cudnn>()};
 }
+
+const device::Registered kRegistered(forward_versions(), backward_input_versions(), backward_filter_versions());
 
 }  // namespace skewbench::conv2d

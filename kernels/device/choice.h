@@ -2,8 +2,10 @@
 #pragma once
 
 #include <initializer_list>
+#include <map>
 #include <string>
 #include <type_traits>
+#include <vector>
 
 #include "kernels/base/error.h"
 #include "kernels/device/versions.h"
@@ -95,5 +97,29 @@ void launch(const Version<Arguments>& version, const char* operation, const Argu
   require_taken(version, operation, arguments);
   version.launch(arguments, workspace, stream);
 }
+
+struct OperationSummary {
+  std::vector<std::string> ideas;  ///< the names of its CUDA versions, in order
+  bool has_vendor = false;
+};
+
+/// The operations that `--list` prints and `--kernels` accepts, by name.
+inline std::map<std::string, OperationSummary>& operations() {
+  static std::map<std::string, OperationSummary> registered;
+  return registered;
+}
+
+/// A static object that adds tables to operations().
+struct Registered {
+  template <class... Arguments>
+  explicit Registered(const Versions<Arguments>&... tables) {
+    const auto add = [](const auto& table) {
+      OperationSummary& summary = operations()[table.name()];
+      summary.has_vendor = table.vendor() != nullptr;
+      for (const auto& version : table) summary.ideas.push_back(version.idea);
+    };
+    (add(tables), ...);
+  }
+};
 
 }  // namespace skewbench::device

@@ -84,11 +84,15 @@ class Queue {
   std::size_t uploaded_ = 0;  // so far
 };
 
-/// An operation where its vectors lie: on a device the version that the queue chooses, on the host `on_host`, at once.
-template <class Arguments, class OnHost>
-void run(Memory memory, const Versions<Arguments>& versions, const std::type_identity_t<Arguments>& arguments, OnHost on_host) {
-  if (memory.on_device()) memory.queue().launch(versions, arguments);
-  else on_host();
+/// Runs an operation (versions.h) on arrays in `memory`: immediately on the host, or enqueued on the device.
+template <class Arguments>
+void run(Memory memory, const Arguments& arguments) {
+  if (memory.on_device()) {
+    if constexpr (requires { versions_of(arguments); }) return memory.queue().launch(versions_of(arguments), arguments);
+    else fail("this operation supports double precision only on the host");
+  }
+  if constexpr (requires { run_host(arguments); }) run_host(arguments);
+  else run_ref(arguments);
 }
 
 }  // namespace skewbench::device

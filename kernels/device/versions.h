@@ -1,10 +1,13 @@
-// The table of an operation's CUDA versions: one idea each, in the order of their numbers.
+// The interface that every operation follows: one struct of arguments, and implementations that take only that struct.
 //
-// An operation declares its arguments as one struct; a version takes nothing else but scratch memory and a stream. So tests,
-// benchmarks, the resource report and training walk the same tables, and a version is added in one place: its kernels and
-// `template <> void forward<3>(...)` in a .cu file, a row {3, "idea", ..., forward<3>} in the table.
-// Light enough for .cu files, where <string> costs nvcc a second and <span> half of one: <iosfwd> names the type that why_not
-// returns.
+//   run_ref(arguments)      the definition in plain loops, for float and double          <op>_ref.cc
+//   run_host(arguments)     the optimised CPU code, run on the calling thread            <op>_host.cc
+//   versions_of(arguments)  the table of CUDA versions and cuDNN, for device pointers    <op>_versions.cc
+//
+// Layers, tests and benchmarks find all three by the struct's type; device::run() in queue.h picks one. Every implementation is
+// deterministic. The struct's bytes_read() and bytes_written() give the minimum memory traffic in float32.
+//
+// .cu files include this header, so it avoids <string> and <span>, which cost nvcc 1 s and 0.5 s.
 #pragma once
 
 #include <cstddef>
@@ -15,9 +18,8 @@
 
 namespace skewbench::device {
 
-/// Declares the launchers of an operation: template <int version> void name(const Arguments&, void* workspace, Stream), which
-/// the .cu files define for each version. The host's declaration is weak, so the same objects link with and without CUDA.
-/// Without CUDA the launchers are null, and no queue exists that could call them.
+/// Declares the launcher template that the .cu files define for each version. The declaration is weak on the host, so the same objects
+/// link with and without CUDA. Without CUDA the launchers are null, and no queue exists that could call them.
 #ifdef __CUDACC__
 #define SKEWBENCH_WEAK_ON_HOST
 #else
@@ -27,25 +29,43 @@ namespace skewbench::device {
   template <int version>               \
   SKEWBENCH_WEAK_ON_HOST void name(const __VA_ARGS__&, void* workspace, device::Stream)
 
+/// Declares the launchers of `Arguments` and the function `table` that lists them.
+#define SKEWBENCH_CUDA_VERSIONS(Arguments, table)               \
+  device::Versions<Arguments> table();                          \
+  inline auto versions_of(const Arguments&) { return table(); } \
+  SKEWBENCH_LAUNCHERS(launch, Arguments)
+
+/// Declares all implementations of the struct Basic<Name>, and Name as its float form. Doubles have only the reference.
+#define SKEWBENCH_OPERATION(Name, table) \
+  using Name = Basic##Name<float>;       \
+  template <class T>                     \
+  void run_ref(const Basic##Name<T>&);   \
+  void run_host(const Name&);            \
+  SKEWBENCH_CUDA_VERSIONS(Name, table)
+
+/// Instantiates the reference for float and double.
+#define SKEWBENCH_INSTANTIATE_REFERENCE(Arguments) \
+  template void run_ref(const Arguments<float>&);  \
+  template void run_ref(const Arguments<double>&)
+
 template <class Arguments>
 struct Version {
-  int number;        ///< in tables: v3; 0 is the vendor's
-  const char* idea;  ///< as in its file's name: "register_tiles". By it a version is chosen
-  /// Why this version does not take such a problem; empty if it does. There is no silent fallback to another version.
+  int number;        ///< printed as v3; 0 is the vendor's
+  const char* idea;  ///< the name that selects it, such as "register_tiles"
+  /// Returns why this version rejects the arguments, or "" if it supports them. There is no silent fallback to another version.
   std::string (*why_not)(const Arguments&);
-  /// Scratch memory on the device that launch() needs, 256-byte aligned; its content does not survive.
+  /// Size of the 256-byte-aligned device scratch memory that launch() needs. Its content is not preserved.
   int64_t (*workspace_bytes)(const Arguments&);
   /// Enqueues the kernels. Neither allocates nor waits.
   void (*launch)(const Arguments&, void* workspace, Stream stream);
 };
 
-/// Ideas in the order in which they are asked; the first that takes the problem is launched.
+/// Version names in order of preference. The default is the first that supports the arguments.
 struct Preferred {
   const char* ideas[3];
 };
 
-/// An operation on the device: its name in tables and on the command line, its table, which versions are used unless somebody
-/// chooses, and the vendor's where there is one. The table lives as long as the program.
+/// An operation's name, CUDA versions, default versions and optional vendor version. `table` must have static lifetime.
 template <class Arguments>
 class Versions {
  public:

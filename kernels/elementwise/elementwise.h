@@ -1,5 +1,4 @@
-// ReLU, residual addition, dropout, channels side by side and the conversion of images: one element at a time, equal to the bit in every
-// version.
+// ReLU, addition, dropout, channel concatenation and image conversion. All implementations are bit-identical.
 #pragma once
 
 #include <cstdint>
@@ -9,37 +8,17 @@
 
 namespace skewbench::elementwise {
 
-/// y = x where x is not below 0, else 0: a NaN passes through, so that a diverged network shows. y may be x.
-template <class T>
-void relu_forward_ref(int64_t count, const T* x, T* y);
-void relu_forward_host(int64_t count, const float* x, float* y);
-
-/// dx = dy where y > 0, else 0; y is the forward pass's output. dx may be dy.
-template <class T>
-void relu_backward_ref(int64_t count, const T* y, const T* dy, T* dx);
-void relu_backward_host(int64_t count, const float* y, const float* dy, float* dx);
-
-/// out = a + b. out may be a or b.
-template <class T>
-void add_ref(int64_t count, const T* a, const T* b, T* out);
-void add_host(int64_t count, const float* a, const float* b, float* out);
-
-/// out[p, c] = (float(images[p, c]) - mean[c]) * scale[c] for p in [0, pixels): bytes to network input; mean, scale [channels].
-template <class T>
-void image_to_real_ref(int64_t pixels, int64_t channels, const uint8_t* images, const T* mean, const T* scale, T* out);
-void image_to_real_host(int64_t pixels, int64_t channels, const uint8_t* images, const float* mean, const float* scale, float* out);
-
-/// What dropout (Srivastava et al., JMLR 2014) leaves of samples in a row. An element's random number says whether it is dropped; what
-/// stays is multiplied by 1 / (1 - probability). Nothing is stored: the backward pass draws the same numbers again.
+/// The dropout mask (Srivastava et al., JMLR 2014) of consecutive samples. Kept elements are multiplied by 1 / (1 - probability). The
+/// mask is not stored: the backward pass regenerates the same random numbers.
 struct Mask {
   int64_t size;      ///< elements of a sample
-  double scale;      ///< of what stays
-  uint32_t dropped;  ///< numbers below it
-  Draws draws;       ///< of the first sample's elements; every further sample has the next step
+  double scale;      ///< factor for kept elements
+  uint32_t dropped;  ///< random numbers below this drop their element
+  Draws draws;       ///< stream of the first sample; each later sample uses the next step
 
-  /// `probability` of an element to be dropped is in [0, 1).
-  Mask(int64_t of_size, double probability, const Draws& of_first)
-      : size(of_size), scale(1 / (1 - probability)), dropped(static_cast<uint32_t>(probability * 0x1p32)), draws(of_first) {}
+  /// The drop probability is in [0, 1).
+  Mask(int64_t sample_size, double probability, const Draws& first_draws)
+      : size(sample_size), scale(1 / (1 - probability)), dropped(static_cast<uint32_t>(probability * 0x1p32)), draws(first_draws) {}
 
   SKEWBENCH_HOST_DEVICE Draws of_sample(int64_t i) const {
     Draws of = draws;
@@ -49,92 +28,77 @@ struct Mask {
   SKEWBENCH_HOST_DEVICE bool drops(uint32_t number) const { return number < dropped; }
 };
 
-/// y = x times the mask's factors, forward; dx = dy times them, backward. x, y [n, mask.size]; y may be x.
+/// y = max(x, 0). NaN propagates, so that divergence is visible. y may alias x.
 template <class T>
-void dropout_ref(const Mask& mask, int64_t n, const T* x, T* y);
-void dropout_host(const Mask& mask, int64_t n, const float* x, float* y);
-
-/// y[p * y_stride + c] = x[p * x_stride + c] for p in [0, pixels), c in [0, channels): puts activations side by side along their
-/// channels, and takes the gradient apart. The arrays do not overlap.
-template <class T>
-void copy_channels_ref(int64_t pixels, int64_t channels, const T* x, int64_t x_stride, T* y, int64_t y_stride);
-void copy_channels_host(int64_t pixels, int64_t channels, const float* x, int64_t x_stride, float* y, int64_t y_stride);
-
-// The same on the device. All pointers are device memory.
-
-struct ReluForward {
+struct BasicReluForward {
   int64_t count;
-  const float* x;
-  float* y;
-  int64_t bytes_read() const { return 4 * count; }     ///< the least that any version must read,
-  int64_t bytes_written() const { return 4 * count; }  ///< and write
-  double flops() const { return 0; }                   ///< by the suite's convention: convolutions and linear layers only
+  const T* x;
+  T* y;
+  int64_t bytes_read() const { return 4 * count; }
+  int64_t bytes_written() const { return 4 * count; }
 };
+SKEWBENCH_OPERATION(ReluForward, relu_forward_versions);
 
-struct ReluBackward {
+/// dx = dy where the forward output y is positive, and 0 elsewhere. dx may alias dy.
+template <class T>
+struct BasicReluBackward {
   int64_t count;
-  const float* y;
-  const float* dy;
-  float* dx;
+  const T* y;
+  const T* dy;
+  T* dx;
   int64_t bytes_read() const { return 8 * count; }
   int64_t bytes_written() const { return 4 * count; }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(ReluBackward, relu_backward_versions);
 
-struct Add {
+/// out = a + b. out may alias a or b.
+template <class T>
+struct BasicAdd {
   int64_t count;
-  const float* a;
-  const float* b;
-  float* out;
+  const T* a;
+  const T* b;
+  T* out;
   int64_t bytes_read() const { return 8 * count; }
   int64_t bytes_written() const { return 4 * count; }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(Add, add_versions);
 
-struct ImageToReal {
+/// Converts bytes to network input: out[p, c] = (images[p, c] - mean[c]) * scale[c].
+template <class T>
+struct BasicImageToReal {
   int64_t pixels, channels;
   const uint8_t* images;
-  const float* mean;
-  const float* scale;
-  float* out;
+  const T* mean;
+  const T* scale;
+  T* out;
   int64_t bytes_read() const { return pixels * channels + 8 * channels; }
   int64_t bytes_written() const { return 4 * pixels * channels; }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(ImageToReal, image_to_real_versions);
 
-struct Dropout {
+/// y = x * mask; the backward pass applies it to dy. x and y are [n, mask.size] and may alias.
+template <class T>
+struct BasicDropout {
   Mask mask;
   int64_t n;
-  const float* x;
-  float* y;
+  const T* x;
+  T* y;
   int64_t bytes_read() const { return 4 * n * mask.size; }
   int64_t bytes_written() const { return 4 * n * mask.size; }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(Dropout, dropout_versions);
 
-struct CopyChannels {
+/// y[p * y_stride + c] = x[p * x_stride + c]. Concatenates activations by channel and splits their gradient. x and y must not overlap.
+template <class T>
+struct BasicCopyChannels {
   int64_t pixels, channels;
-  const float* x;
+  const T* x;
   int64_t x_stride;
-  float* y;
+  T* y;
   int64_t y_stride;
   int64_t bytes_read() const { return 4 * pixels * channels; }
   int64_t bytes_written() const { return 4 * pixels * channels; }
-  double flops() const { return 0; }
 };
-
-device::Versions<ReluForward> relu_forward_versions();
-device::Versions<ReluBackward> relu_backward_versions();
-device::Versions<Add> add_versions();
-device::Versions<ImageToReal> image_to_real_versions();
-device::Versions<Dropout> dropout_versions();
-device::Versions<CopyChannels> copy_channels_versions();
-
-SKEWBENCH_LAUNCHERS(launch, ReluForward);
-SKEWBENCH_LAUNCHERS(launch, ReluBackward);
-SKEWBENCH_LAUNCHERS(launch, Add);
-SKEWBENCH_LAUNCHERS(launch, ImageToReal);
-SKEWBENCH_LAUNCHERS(launch, Dropout);
-SKEWBENCH_LAUNCHERS(launch, CopyChannels);
+SKEWBENCH_OPERATION(CopyChannels, copy_channels_versions);
 
 }  // namespace skewbench::elementwise

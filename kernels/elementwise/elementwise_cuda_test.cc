@@ -39,14 +39,14 @@ AlignedVector<float> values(int64_t count, uint32_t stream) {
   return ::testing::AssertionSuccess();
 }
 
-// Every version against reference(count, a, b, out); arguments(the same) of the device. Of one input, b is left alone.
-template <class Arguments, class Reference, class Make>
-void expect_reference(const device::Versions<Arguments>& versions, Reference reference, Make arguments) {
+// Compares every version with the reference. arguments(count, a, b, out) builds the struct; unary operations ignore b.
+template <class Arguments, class Make>
+void expect_reference(const device::Versions<Arguments>& versions, Make arguments) {
   for (const auto& version : versions)
     for_sizes([&](int64_t count, int64_t shift) {
       const auto a = values(count, 1), b = values(count, 2);
       AlignedVector<float> want(a.size());
-      reference(count, a.data(), b.data(), want.data());
+      run_ref(arguments(count, a.data(), b.data(), want.data()));
       const DeviceArray<float> in_a(a, shift), in_b(b, shift);
       DeviceArray<float> out(count, shift);
       const Arguments on_device = arguments(count, in_a.data(), in_b.data(), out.data());
@@ -59,19 +59,17 @@ void expect_reference(const device::Versions<Arguments>& versions, Reference ref
 
 TEST(ElementwiseCuda, ReluForward) {
   NEEDS_DEVICE();
-  expect_reference(
-      relu_forward_versions(), [](int64_t count, auto x, auto, auto y) { relu_forward_ref(count, x, y); },
-      [](int64_t count, auto x, auto, auto y) { return ReluForward{count, x, y}; });
+  expect_reference(relu_forward_versions(), [](int64_t count, auto x, auto, auto y) { return ReluForward{count, x, y}; });
 }
 
 TEST(ElementwiseCuda, ReluBackward) {
   NEEDS_DEVICE();
-  expect_reference(relu_backward_versions(), relu_backward_ref<float>, [](auto... a) { return ReluBackward{a...}; });
+  expect_reference(relu_backward_versions(), [](auto... a) { return ReluBackward{a...}; });
 }
 
 TEST(ElementwiseCuda, Add) {
   NEEDS_DEVICE();
-  expect_reference(add_versions(), add_ref<float>, [](auto... a) { return Add{a...}; });
+  expect_reference(add_versions(), [](auto... a) { return Add{a...}; });
 }
 
 TEST(ElementwiseCuda, ImageToReal) {
@@ -82,7 +80,7 @@ TEST(ElementwiseCuda, ImageToReal) {
     for (std::size_t i = 0; i < images.size(); ++i) images[i] = static_cast<uint8_t>(i * 89);
     const auto mean = test_arrays::normals<float>(channels, 6), scale = test_arrays::normals<float>(channels, 7);
     AlignedVector<float> want(images.size());
-    image_to_real_ref(pixels, channels, images.data(), mean.data(), scale.data(), want.data());
+    run_ref(ImageToReal{pixels, channels, images.data(), mean.data(), scale.data(), want.data()});
     const DeviceArray<uint8_t> in{std::span<const uint8_t>(images)};
     const DeviceArray<float> in_mean(mean), in_scale(scale);
     DeviceArray<float> out(count);
@@ -106,7 +104,7 @@ TEST(ElementwiseCuda, Dropout) {
       const Mask mask(size, 0.3, {uint64_t{7} << 33 | 5, 2, 9, Purpose::dropout, 12});
       const auto x = values(n * size, 1);
       AlignedVector<float> want(x.size());
-      dropout_ref(mask, n, x.data(), want.data());
+      run_ref(Dropout{mask, n, x.data(), want.data()});
       const DeviceArray<float> in(x, 1);
       DeviceArray<float> out(n * size, 3);
       run_version(dropout_versions()[0], "dropout", Dropout{mask, n, in.data(), out.data()});
@@ -120,7 +118,7 @@ TEST(ElementwiseCuda, CopyChannels) {
   const auto check = [](int64_t pixels, int64_t channels, int64_t x_stride, int64_t y_stride) {
     const auto x = values(pixels * x_stride, 1), before = values(pixels * y_stride, 2);
     AlignedVector<float> want = before;
-    copy_channels_ref(pixels, channels, x.data(), x_stride, want.data(), y_stride);
+    run_ref(CopyChannels{pixels, channels, x.data(), x_stride, want.data(), y_stride});
     const DeviceArray<float> in(x);
     DeviceArray<float> out(pixels * y_stride);
     device::copy_to_device(out.data(), before.data(), 4 * pixels * y_stride, nullptr);
@@ -149,7 +147,7 @@ TEST(ElementwiseCuda, Refusals) {
   const auto images = [&](int64_t channels, int64_t shift) {
     return refused(image_to_real_versions()[1], ImageToReal{1, channels, bytes.data() + shift, out.data(), out.data(), out.data()});
   };
-  EXPECT_EQ(images(65536, 0), "add v2 four_at_once: 65536 channels: there may be 65535");
+  EXPECT_EQ(images(65536, 0), "add v2 four_at_once: 65536 channels: the limit is 65535");
   EXPECT_NE(images(3, 1).find("are not at a multiple of 4"), std::string::npos);
   EXPECT_EQ(refusal([] { device::find_version(add_versions(), "grid"); }), "add has no 'grid'; it has v1 grid_stride, v2 four_at_once");
 }

@@ -15,6 +15,8 @@ namespace {
 
 constexpr float kGuard = 12345;
 const float kNan = std::numeric_limits<float>::quiet_NaN();
+template <class Arguments>
+constexpr void (*kOnCpu[])(const Arguments&) = {run_ref, run_host};
 
 // Normal numbers, zero at every seventh place from `first_zero`: a ReLU's edge.
 std::vector<float> draw(int64_t count, uint32_t stream, std::size_t first_zero = 0) {
@@ -35,22 +37,22 @@ std::vector<float> output(int64_t count) {
 TEST(Elementwise, HandComputed) {
   const float x[] = {-1, 0, 2}, dy[] = {3, 4, 5};
   float y[3], dx[3], sum[3], image[4];
-  relu_forward_ref(3, x, y);
+  run_ref(ReluForward{3, x, y});
   EXPECT_EQ(std::vector<float>(y, y + 3), (std::vector<float>{0, 0, 2}));
-  relu_backward_ref(3, y, dy, dx);
+  run_ref(ReluBackward{3, y, dy, dx});
   EXPECT_EQ(std::vector<float>(dx, dx + 3), (std::vector<float>{0, 0, 5}));
-  add_ref(3, x, dy, sum);
+  run_ref(Add{3, x, dy, sum});
   EXPECT_EQ(std::vector<float>(sum, sum + 3), (std::vector<float>{2, 4, 7}));
   const uint8_t bytes[] = {0, 10, 255, 20};
   const float mean[] = {5, 10}, scale[] = {2, 0.5};
-  image_to_real_ref(2, 2, bytes, mean, scale, image);
+  run_ref(ImageToReal{2, 2, bytes, mean, scale, image});
   EXPECT_EQ(std::vector<float>(image, image + 4), (std::vector<float>{-10, 0, 500, 5}));
 }
 
 TEST(Elementwise, ReluLetsNanThrough) {
-  for (auto* version : {&relu_forward_ref<float>, &relu_forward_host}) {
+  for (auto* version : kOnCpu<ReluForward>) {
     std::vector<float> x(33, kNan), y(33, 0);
-    version(33, x.data(), y.data());
+    version({33, x.data(), y.data()});
     for (float value : y) EXPECT_TRUE(std::isnan(value));
   }
 }
@@ -59,20 +61,20 @@ TEST(Elementwise, HostEqualsReferenceToTheBit) {
   for (int64_t count : {1, 2, 15, 16, 17, 63, 64, 65, 1009}) {
     const std::vector<float> a = draw(count, 1), b = draw(count, 2, 3);
     std::vector<float> want = output(count), got = output(count);
-    relu_forward_ref(count, a.data(), want.data());
-    relu_forward_host(count, a.data(), got.data());
+    run_ref(ReluForward{count, a.data(), want.data()});
+    run_host(ReluForward{count, a.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "relu " << count;
     got = a;
     got.push_back(kGuard);
-    relu_forward_host(count, got.data(), got.data());
+    run_host(ReluForward{count, got.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "relu in place " << count;
     want = got = output(count);
-    relu_backward_ref(count, a.data(), b.data(), want.data());
-    relu_backward_host(count, a.data(), b.data(), got.data());
+    run_ref(ReluBackward{count, a.data(), b.data(), want.data()});
+    run_host(ReluBackward{count, a.data(), b.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "relu backward " << count;
     want = got = output(count);
-    add_ref(count, a.data(), b.data(), want.data());
-    add_host(count, a.data(), b.data(), got.data());
+    run_ref(Add{count, a.data(), b.data(), want.data()});
+    run_host(Add{count, a.data(), b.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << "add " << count;
   }
 }
@@ -85,8 +87,8 @@ TEST(Elementwise, ImagesOfAnyChannelCount) {
       Random random(3, 0, 0, Purpose::probe);
       for (uint8_t& byte : images) byte = static_cast<uint8_t>(random.bits());
       std::vector<float> want = output(pixels * channels), got = want;
-      image_to_real_ref(pixels, channels, images.data(), mean.data(), scale.data(), want.data());
-      image_to_real_host(pixels, channels, images.data(), mean.data(), scale.data(), got.data());
+      run_ref(ImageToReal{pixels, channels, images.data(), mean.data(), scale.data(), want.data()});
+      run_host(ImageToReal{pixels, channels, images.data(), mean.data(), scale.data(), got.data()});
       EXPECT_TRUE(compare_bits(got, want).ok) << channels << " channels, " << pixels << " pixels";
     }
 }
@@ -97,17 +99,17 @@ TEST(Elementwise, DropoutDropsByNumber) {
     const Mask mask(size, 0.25, draws);
     const std::vector<float> x = draw(3 * size, 9, 1 << 20);
     std::vector<float> want = output(3 * size), got = want;
-    dropout_ref(mask, 3, x.data(), want.data());
+    run_ref(Dropout{mask, 3, x.data(), want.data()});
     for (int64_t i = 0; i < 3; ++i) {
       Random random(5, 2, static_cast<uint32_t>(7 + i), Purpose::dropout);
       for (int skipped = 0; skipped < 8; ++skipped) random.bits();
       for (auto at = static_cast<std::size_t>(i * size); at < static_cast<std::size_t>((i + 1) * size); ++at)
         ASSERT_EQ(want[at], random.bits() < 0x40000000 ? 0 : x[at] * (4 / 3.0f)) << at << " of samples of " << size;
     }
-    dropout_host(mask, 3, x.data(), got.data());
+    run_host(Dropout{mask, 3, x.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << size;
     // A sample has the same mask wherever its batch is cut.
-    dropout_host({size, 0.25, {5, 2, 9, Purpose::dropout, 8}}, 1, x.data() + 2 * size, got.data() + 2 * size);
+    run_host(Dropout{{size, 0.25, {5, 2, 9, Purpose::dropout, 8}}, 1, x.data() + 2 * size, got.data() + 2 * size});
     EXPECT_TRUE(compare_bits(got, want).ok) << size;
   }
 }
@@ -117,9 +119,9 @@ TEST(Elementwise, ChannelsAreCopiedBetweenStrides) {
   std::vector<float> want(4 * 9, kGuard), got = want;
   for (std::size_t p = 0; p < 4; ++p)
     for (std::size_t c = 0; c < 5; ++c) want[p * 9 + 3 + c] = x[p * 7 + 1 + c];
-  for (auto* version : {&copy_channels_ref<float>, &copy_channels_host}) {
+  for (auto* version : kOnCpu<CopyChannels>) {
     std::fill(got.begin(), got.end(), kGuard);
-    version(4, 5, x.data() + 1, 7, got.data() + 3, 9);
+    version({4, 5, x.data() + 1, 7, got.data() + 3, 9});
     EXPECT_EQ(got, want);
   }
 }

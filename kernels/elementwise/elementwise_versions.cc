@@ -24,7 +24,7 @@ std::string aligned(const Add& a) { return any(a) + device::why_not_aligned({a.a
 std::string aligned(const ImageToReal& a) {
   constexpr int64_t kMostChannels = 65535, kMostElements = 1024 * device::kMostBlocks;
   if (std::string reason = any(a); !reason.empty()) return reason;
-  if (a.channels > kMostChannels) return fmt::format("{} channels: there may be {}", a.channels, kMostChannels);
+  if (a.channels > kMostChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMostChannels);
   const int64_t count = product({a.pixels, a.channels});
   if (count < 0 || count > kMostElements) return fmt::format("{} pixels of {} channels: too many for a grid", a.pixels, a.channels);
   if (!device::is_aligned(a.images, 4))
@@ -37,7 +37,7 @@ std::string whole_samples(const Dropout& a) {
   if (a.n > device::kMostBlocks || a.mask.size > 1024 * device::kMostBlocksY)
     return fmt::format("{} samples of {} elements: too many for a grid", a.n, a.mask.size);
   if (a.mask.draws.first < 0 || a.mask.draws.first % 4 != 0 || a.mask.draws.first + a.mask.size > Draws::kLongest)
-    return fmt::format("elements from {} on of a stream of random numbers: a multiple of 4, and {} elements at most", a.mask.draws.first,
+    return fmt::format("random stream offset {} must be a multiple of 4, and the stream has only {} elements", a.mask.draws.first,
                        Draws::kLongest);
   return "";
 }
@@ -65,5 +65,8 @@ device::Versions<Add> add_versions() { return {"add", kVersions<Add>, kPreferred
 device::Versions<ImageToReal> image_to_real_versions() { return {"image_to_real", kVersions<ImageToReal>, kPreferred}; }
 device::Versions<Dropout> dropout_versions() { return {"dropout", kDropout, {{"quad_per_thread"}}}; }
 device::Versions<CopyChannels> copy_channels_versions() { return {"copy_channels", kCopyChannels, {{"warp_per_pixel"}}}; }
+
+const device::Registered kRegistered(relu_forward_versions(), relu_backward_versions(), add_versions(), image_to_real_versions(),
+                                     dropout_versions(), copy_channels_versions());
 
 }  // namespace skewbench::elementwise

@@ -3,10 +3,9 @@
 //
 //   y = x * sigmoid(x) * rstd[n,g] * gamma[c] + beta[c],   rstd = 1 / sqrt(var + eps)
 //
-// var is the variance of x, about its mean, over a sample and a group of c / groups consecutive channels, with the divisor
-// size - 1. So it is coded in epfml/quasi-global-momentum (v1, the factor of x inside the sigmoid, fixed to 1; 32 groups, or
-// as many as there are channels; eps 1e-5). Other code differs: the TensorFlow form has the divisor size and learns v1 for
-// each channel, and which of the two divisors the authors' own runs had is not known to us.
+// var is the variance of x over one sample and a group of c / groups consecutive channels, with divisor size - 1. This follows
+// epfml/quasi-global-momentum: eps 1e-5, at most 32 groups, and v1 (the factor inside the sigmoid) fixed to 1. The TensorFlow form
+// divides by size and learns v1 per channel. We do not know which divisor the authors' runs used.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +15,7 @@
 
 namespace skewbench::evo_norm {
 
-/// 32, or the channels where there are fewer; where 32 does not divide them, its largest factor that does.
+/// One group per channel below 32 channels; otherwise the largest factor of 32 that divides c.
 constexpr int64_t default_groups(int64_t c) { return c < 32 ? c : std::gcd(c, int64_t{32}); }
 
 /// One sample is [pixels, c] (NHWC with pixels = h * w).
@@ -26,72 +25,49 @@ struct Problem {
   int64_t group_size() const { return pixels * (c / groups); }
 };
 
-/// Throws unless sizes are positive, c % groups == 0, a group has two elements at least, and eps > 0.
+/// Throws unless sizes are positive, c % groups == 0, a group has at least two elements, and eps > 0.
 void check(const Problem& problem);
 
-/// x, y [n, pixels, c]; gamma, beta [c]; mean, rstd [n, groups], kept for the backward pass, which reads x, too: y must not
-/// overlap it. T is float or double.
+/// Also saves mean and rstd for the backward pass. CUDA versions sum in float, in a fixed order.
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* gamma, const T* beta, T* y, T* mean, T* rstd);
-
-/// Gradients of a loss with dy = dloss/dy [n, pixels, c]. With s = x * sigmoid(x):
-///   dbeta[c] = sum dy;  dgamma[c] = sum dy * s * rstd;
-///   dx = dy * gamma * rstd * s'(x) - (x - mean) * rstd^3 / (size - 1) * sum over the group of dy * gamma * s
-/// x, mean, rstd are those of the forward pass. dgamma and dbeta may both be null: not wanted. dx may be dy.
-template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* dy, const T* gamma, const T* mean, const T* rstd, T* dx,
-                  T* dgamma, T* dbeta);
-
-/// Production: vectorised over channels, one sample at a time so that it stays in the cache between the passes.
-void forward_host(const Problem& problem, int64_t n, const float* x, const float* gamma, const float* beta, float* y, float* mean,
-                  float* rstd);
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* dy, const float* gamma, const float* mean,
-                   const float* rstd, float* dx, float* dgamma, float* dbeta);
-
-// On the device. All pointers are device memory. Sums are taken in float, in a fixed order.
-
-struct Forward {
+struct BasicForward {
   Problem problem;
   int64_t n;
-  const float* x;      ///< [n, pixels, c]
-  const float* gamma;  ///< [c], as beta
-  const float* beta;
-  float* y;     ///< [n, pixels, c]; must not overlap x
-  float* mean;  ///< [n, groups], as rstd
-  float* rstd;
+  const T* x;      ///< [n, pixels, c]
+  const T* gamma;  ///< [c], like beta
+  const T* beta;
+  T* y;     ///< [n, pixels, c]; must not overlap x
+  T* mean;  ///< [n, groups], like rstd
+  T* rstd;
   int64_t size() const { return n * problem.pixels * problem.c; }
-  /// The least that any version must read, and write.
   int64_t bytes_read() const { return 4 * (size() + 2 * problem.c); }
   int64_t bytes_written() const { return 4 * (size() + 2 * n * problem.groups); }
-  double flops() const { return 0; }  ///< by the suite's convention: convolutions and linear layers only
 };
+SKEWBENCH_OPERATION(Forward, forward_versions);
 
-/// The gradients of evo_norm.h. dx may be dy.
-struct Backward {
+/// x, mean and rstd come from the forward pass. dx may alias dy. With s = x * sigmoid(x):
+///   dbeta[c] = sum dy;  dgamma[c] = sum dy * s * rstd;
+///   dx = dy * gamma * rstd * s'(x) - (x - mean) * rstd^3 / (size - 1) * sum over the group of dy * gamma * s
+template <class T>
+struct BasicBackward {
   Problem problem;
   int64_t n;
-  const float* x;  ///< [n, pixels, c], as dy
-  const float* dy;
-  const float* gamma;  ///< [c]
-  const float* mean;   ///< [n, groups], as rstd
-  const float* rstd;
-  float* dx;      ///< [n, pixels, c]
-  float* dgamma;  ///< [c], as dbeta; both null: not wanted
-  float* dbeta;
+  const T* x;  ///< [n, pixels, c], like dy
+  const T* dy;
+  const T* gamma;  ///< [c]
+  const T* mean;   ///< [n, groups], like rstd
+  const T* rstd;
+  T* dx;      ///< [n, pixels, c]
+  T* dgamma;  ///< [c], like dbeta; both null: not computed
+  T* dbeta;
   int64_t size() const { return n * problem.pixels * problem.c; }
   int64_t bytes_read() const { return 4 * (2 * size() + 2 * n * problem.groups + problem.c); }
   int64_t bytes_written() const { return 4 * (size() + (dgamma ? 2 * problem.c : 0)); }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// The most shared memory that v3 takes for a slab, in bytes. With its reductions it stays below the 99 KiB that a block may
-/// have on every GPU from sm_80 on.
+/// Shared memory limit of v3 for a slab. Together with the reductions it stays below the 99 KiB per block that every GPU from sm_80 on
+/// provides.
 inline constexpr int64_t kMostSharedBytes = 88 * 1024;
-
-device::Versions<Forward> forward_versions();
-device::Versions<Backward> backward_versions();
-
-SKEWBENCH_LAUNCHERS(launch, Forward);
-SKEWBENCH_LAUNCHERS(launch, Backward);
 
 }  // namespace skewbench::evo_norm

@@ -191,15 +191,15 @@ TEST(EvoNormCuda, Refusals) {
     EXPECT_EQ(forward(version, {4, 8, 3}, 1), "EvoNorm: 8 channels are not divisible by 3 groups");
     EXPECT_EQ(forward(version, {4, 8, 2}, 0), "batch size 0: it must be positive");
     EXPECT_EQ(forward(version, {1 << 20, 1 << 20, 2}, int64_t{1} << 30),
-              "1073741824 samples of 1048576 pixels and 1048576 channels: more than 64 bits can count");
-    EXPECT_EQ(forward(version, {1 << 30, 4, 2}, 1), "groups of 2147483648 elements: there may be 1073741824");
+              "1073741824 samples of 1048576 pixels and 1048576 channels: the size overflows 64 bits");
+    EXPECT_EQ(forward(version, {1 << 30, 4, 2}, 1), "groups of 2147483648 elements: the limit is 1073741824");
     EXPECT_EQ(forward(version, {4, 8, 2}, int64_t{1} << 30), "1073741824 samples of 2 groups: too many for a grid");
-    EXPECT_EQ(backward(version, {4, 8, 2}, 16), "dgamma and dbeta are wanted both or neither");
+    EXPECT_EQ(backward(version, {4, 8, 2}, 16), "dgamma and dbeta must both be set or both be null");
   }
   for (std::size_t version = 1; version < 3; ++version) {
     EXPECT_EQ(forward(version, {4, 6, 6}, 1), "6 channels are not a multiple of 4");
-    EXPECT_EQ(forward(version, {4, 12, 4}, 1), "3 channels a group: it takes powers of two up to 128");
-    EXPECT_EQ(forward(version, {4, 256, 1}, 1), "256 channels a group: it takes powers of two up to 128");
+    EXPECT_EQ(forward(version, {4, 12, 4}, 1), "3 channels per group: this version supports powers of two up to 128");
+    EXPECT_EQ(forward(version, {4, 256, 1}, 1), "256 channels per group: this version supports powers of two up to 128");
     EXPECT_EQ(forward(version, {4, 8, 2}, 1, 20), "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
   }
   EXPECT_EQ(forward(2, {5633, 4, 4}, 1), "5633 pixels of 4 channels take 90128 bytes of shared memory, more than 90112");

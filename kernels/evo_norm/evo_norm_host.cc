@@ -129,14 +129,19 @@ void for_pixels(const Problem& problem, const Body& body) {
 
 }  // namespace
 
-void forward_host(const Problem& problem, int64_t n, const float* x, const float* gamma, const float* beta, float* y, float* mean,
-                  float* rstd) {
+void run_host(const Forward& a) {
+  const Problem& problem = a.problem;
+  const float* x = a.x;
+  const float* beta = a.beta;
+  float* y = a.y;
+  float* mean = a.mean;
+  float* rstd = a.rstd;
   check(problem);
   Scratch scratch(problem);
-  for (int64_t i = 0; i < n;
+  for (int64_t i = 0; i < a.n;
        ++i, x += problem.pixels * problem.c, y += problem.pixels * problem.c, mean += problem.groups, rstd += problem.groups) {
     statistics(problem, scratch, x, mean, rstd);
-    for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.scale, c) = gamma[c] * rstd[c / scratch.k];
+    for (int64_t c = 0; c < problem.c; ++c) *scratch.of(scratch.scale, c) = a.gamma[c] * rstd[c / scratch.k];
     for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
       const auto value = load<Float<width>>(x + at), scale = load<Float<width>>(scratch.scale.data() + first);
       store(y + at, lanes::fma(value * sigmoid<width>(value), scale, load<Float<width>>(beta + first)));
@@ -144,17 +149,22 @@ void forward_host(const Problem& problem, int64_t n, const float* x, const float
   }
 }
 
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* dy, const float* gamma, const float* mean,
-                   const float* rstd, float* dx, float* dgamma, float* dbeta) {
+void run_host(const Backward& a) {
+  const Problem& problem = a.problem;
+  const float* x = a.x;
+  const float* dy = a.dy;
+  const float* mean = a.mean;
+  const float* rstd = a.rstd;
+  float* dx = a.dx;
   check(problem);
   Scratch scratch(problem);
   const int64_t sample = problem.pixels * problem.c;
   const auto size = static_cast<double>(problem.group_size());
-  if (dgamma) {
-    std::fill_n(dgamma, problem.c, 0.0f);
-    std::fill_n(dbeta, problem.c, 0.0f);
+  if (a.dgamma) {
+    std::fill_n(a.dgamma, problem.c, 0.0f);
+    std::fill_n(a.dbeta, problem.c, 0.0f);
   }
-  for (int64_t i = 0; i < n; ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
+  for (int64_t i = 0; i < a.n; ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
     // dy, and dy * s, over the pixels.
     sum_channels<2>(problem, scratch, [x, dy](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
       const auto value = load<Float<width>>(x + at), gradient = load<Float<width>>(dy + at);
@@ -163,15 +173,15 @@ void backward_host(const Problem& problem, int64_t n, const float* x, const floa
     });
     scratch.join(problem, [&](int64_t c, double* group) {
       const float dbeta_c = scratch.sums[static_cast<std::size_t>(c)], sum = scratch.sums[static_cast<std::size_t>(problem.c + c)];
-      group[0] += static_cast<double>(gamma[c]) * sum;
-      if (!dgamma) return;
-      dgamma[c] += sum * rstd[c / scratch.k];
-      dbeta[c] += dbeta_c;
+      group[0] += static_cast<double>(a.gamma[c]) * sum;
+      if (!a.dgamma) return;
+      a.dgamma[c] += sum * rstd[c / scratch.k];
+      a.dbeta[c] += dbeta_c;
     });
     for (int64_t c = 0; c < problem.c; ++c) {
       const double r = rstd[c / scratch.k];
       *scratch.of(scratch.centre, c) = mean[c / scratch.k];
-      *scratch.of(scratch.scale, c) = static_cast<float>(gamma[c] * r);
+      *scratch.of(scratch.scale, c) = static_cast<float>(a.gamma[c] * r);
       *scratch.of(scratch.slope, c) = static_cast<float>(r * r * r / (size - 1) * scratch.group(c / scratch.k, 0));
     }
     for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {

@@ -29,60 +29,56 @@ void for_group(const Problem& problem, int64_t i, int64_t g, Visit visit) {
 }  // namespace
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* gamma, const T* beta, T* y, T* mean, T* rstd) {
-  check(problem);
-  const auto size = static_cast<double>(problem.group_size());
-  for (int64_t i = 0; i < n; ++i)
-    for (int64_t g = 0; g < problem.groups; ++g) {
+void run_ref(const BasicForward<T>& a) {
+  check(a.problem);
+  const auto size = static_cast<double>(a.problem.group_size());
+  for (int64_t i = 0; i < a.n; ++i)
+    for (int64_t g = 0; g < a.problem.groups; ++g) {
       double sum = 0, squares = 0;
-      for_group(problem, i, g, [&](int64_t at, int64_t) { sum += x[at]; });
+      for_group(a.problem, i, g, [&](int64_t at, int64_t) { sum += a.x[at]; });
       const double m = sum / size;
-      for_group(problem, i, g, [&](int64_t at, int64_t) { squares += (x[at] - m) * (x[at] - m); });
-      const double r = 1 / std::sqrt(squares / (size - 1) + problem.eps);
-      mean[i * problem.groups + g] = static_cast<T>(m);
-      rstd[i * problem.groups + g] = static_cast<T>(r);
-      for_group(problem, i, g,
-                [&](int64_t at, int64_t channel) { y[at] = static_cast<T>(x[at] * sigmoid(x[at]) * r * gamma[channel] + beta[channel]); });
-    }
-}
-
-template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* dy, const T* gamma, const T* mean, const T* rstd, T* dx,
-                  T* dgamma, T* dbeta) {
-  check(problem);
-  const auto size = static_cast<double>(problem.group_size());
-  if (dgamma)
-    for (int64_t c = 0; c < problem.c; ++c) dgamma[c] = dbeta[c] = 0;
-  for (int64_t i = 0; i < n; ++i)
-    for (int64_t g = 0; g < problem.groups; ++g) {
-      const double m = mean[i * problem.groups + g], r = rstd[i * problem.groups + g];
-      double sum = 0;  // of dy * gamma * s over the group
-      const int64_t k = problem.c / problem.groups;
-      for (int64_t channel = g * k; channel < (g + 1) * k; ++channel) {
-        double dbeta_c = 0, sum_c = 0;
-        for (int64_t p = 0; p < problem.pixels; ++p) {
-          const int64_t at = (i * problem.pixels + p) * problem.c + channel;
-          dbeta_c += dy[at];
-          sum_c += dy[at] * (x[at] * sigmoid(x[at]));
-        }
-        sum += gamma[channel] * sum_c;
-        if (!dgamma) continue;
-        dgamma[channel] += static_cast<T>(sum_c * r);
-        dbeta[channel] += static_cast<T>(dbeta_c);
-      }
-      const double slope = r * r * r / (size - 1) * sum;
-      for_group(problem, i, g, [&](int64_t at, int64_t channel) {
-        const double sigma = sigmoid(x[at]), ds = sigma * (1 + x[at] * (1 - sigma));
-        dx[at] = static_cast<T>(dy[at] * gamma[channel] * r * ds - (x[at] - m) * slope);
+      for_group(a.problem, i, g, [&](int64_t at, int64_t) { squares += (a.x[at] - m) * (a.x[at] - m); });
+      const double r = 1 / std::sqrt(squares / (size - 1) + a.problem.eps);
+      a.mean[i * a.problem.groups + g] = static_cast<T>(m);
+      a.rstd[i * a.problem.groups + g] = static_cast<T>(r);
+      for_group(a.problem, i, g, [&](int64_t at, int64_t channel) {
+        a.y[at] = static_cast<T>(a.x[at] * sigmoid(a.x[at]) * r * a.gamma[channel] + a.beta[channel]);
       });
     }
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, const float*, const float*, float*, float*, float*);
-template void forward_ref(const Problem&, int64_t, const double*, const double*, const double*, double*, double*, double*);
-template void backward_ref(const Problem&, int64_t, const float*, const float*, const float*, const float*, const float*, float*, float*,
-                           float*);
-template void backward_ref(const Problem&, int64_t, const double*, const double*, const double*, const double*, const double*, double*,
-                           double*, double*);
+template <class T>
+void run_ref(const BasicBackward<T>& a) {
+  check(a.problem);
+  const auto size = static_cast<double>(a.problem.group_size());
+  if (a.dgamma)
+    for (int64_t c = 0; c < a.problem.c; ++c) a.dgamma[c] = a.dbeta[c] = 0;
+  for (int64_t i = 0; i < a.n; ++i)
+    for (int64_t g = 0; g < a.problem.groups; ++g) {
+      const double m = a.mean[i * a.problem.groups + g], r = a.rstd[i * a.problem.groups + g];
+      double sum = 0;  // of dy * gamma * s over the group
+      const int64_t k = a.problem.c / a.problem.groups;
+      for (int64_t channel = g * k; channel < (g + 1) * k; ++channel) {
+        double dbeta_c = 0, sum_c = 0;
+        for (int64_t p = 0; p < a.problem.pixels; ++p) {
+          const int64_t at = (i * a.problem.pixels + p) * a.problem.c + channel;
+          dbeta_c += a.dy[at];
+          sum_c += a.dy[at] * (a.x[at] * sigmoid(a.x[at]));
+        }
+        sum += a.gamma[channel] * sum_c;
+        if (!a.dgamma) continue;
+        a.dgamma[channel] += static_cast<T>(sum_c * r);
+        a.dbeta[channel] += static_cast<T>(dbeta_c);
+      }
+      const double slope = r * r * r / (size - 1) * sum;
+      for_group(a.problem, i, g, [&](int64_t at, int64_t channel) {
+        const double sigma = sigmoid(a.x[at]), ds = sigma * (1 + a.x[at] * (1 - sigma));
+        a.dx[at] = static_cast<T>(a.dy[at] * a.gamma[channel] * r * ds - (a.x[at] - m) * slope);
+      });
+    }
+}
+
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackward);
 
 }  // namespace skewbench::evo_norm

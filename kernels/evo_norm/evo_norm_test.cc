@@ -15,7 +15,7 @@ TEST(EvoNormRef, HandComputed) {
   // Two pixels, two groups of one channel: (0, 2) has mean 1 and variance 2 (divisor 1), (ln 3, ln 3) none.
   const double log3 = std::log(3.0), x[] = {0, log3, 2, log3}, gamma[] = {3, 1}, beta[] = {0.5, -1};
   double y[4], mean[2], rstd[2];
-  forward_ref<double>({.pixels = 2, .c = 2, .groups = 2, .eps = 2}, 1, x, gamma, beta, y, mean, rstd);
+  run_ref(BasicForward<double>{{.pixels = 2, .c = 2, .groups = 2, .eps = 2}, 1, x, gamma, beta, y, mean, rstd});
   EXPECT_EQ(mean[0], 1);
   EXPECT_EQ(rstd[0], 0.5);  // 1 / sqrt(2 + 2)
   EXPECT_DOUBLE_EQ(mean[1], log3);
@@ -33,11 +33,12 @@ TEST(EvoNormRef, GradientsAreCentralDifferences) {
     Doubles y(x.size()), mean(static_cast<std::size_t>(n * p.groups)), rstd(mean.size()), dx(x.size()), dgamma(gamma.size()),
         dbeta(gamma.size());
     const auto loss = [&] {
-      forward_ref<double>(p, n, x.data(), gamma.data(), beta.data(), y.data(), mean.data(), rstd.data());
+      run_ref(BasicForward<double>{p, n, x.data(), gamma.data(), beta.data(), y.data(), mean.data(), rstd.data()});
       return test_arrays::dot(y, dy);
     };
     loss();
-    backward_ref<double>(p, n, x.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dgamma.data(), dbeta.data());
+    run_ref(
+        BasicBackward<double>{p, n, x.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dgamma.data(), dbeta.data()});
     EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
     EXPECT_TRUE(test_arrays::gradient_matches(loss, gamma, dgamma));
     EXPECT_TRUE(test_arrays::gradient_matches(loss, beta, dbeta));
@@ -49,9 +50,9 @@ struct OnHost {
       : y(at.size(), 1), mean(at.n * at.problem.groups), rstd(at.n * at.problem.groups), dx(at.size(), 1), dgamma(at.problem.c),
         dbeta(at.problem.c) {
     const Floats x = e.x, dy = e.dy;
-    forward_host(at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), y.data(), mean.data(), rstd.data());
-    backward_host(at.problem, at.n, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(), dgamma.data(),
-                  dbeta.data());
+    run_host(Forward{at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), y.data(), mean.data(), rstd.data()});
+    run_host(Backward{at.problem, at.n, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(), dgamma.data(),
+                      dbeta.data()});
     const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
     for (const auto* output : {&y, &mean, &rstd, &dx, &dgamma, &dbeta}) EXPECT_TRUE(output->guards_intact());
@@ -117,11 +118,12 @@ TEST(EvoNormHost, DxMayBeDy) {
   Expected e(at);
   const OnHost whole(at, e);
   Floats gradient = e.dy, dgamma(20), dbeta(20);
-  backward_host(at.problem, 4, e.x.data(), gradient.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(), dgamma.data(),
-                dbeta.data());
+  run_host(Backward{at.problem, 4, e.x.data(), gradient.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(),
+                    dgamma.data(), dbeta.data()});
   EXPECT_TRUE(same_bits(gradient, whole.dx.span()));
   EXPECT_TRUE(same_bits(dgamma, whole.dgamma.span()) && same_bits(dbeta, whole.dbeta.span()));
-  backward_host(at.problem, 4, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(), nullptr, nullptr);
+  run_host(
+      Backward{at.problem, 4, e.x.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), gradient.data(), nullptr, nullptr});
   EXPECT_TRUE(same_bits(gradient, whole.dx.span())) << "without the parameters' gradients";
 }
 

@@ -15,8 +15,8 @@ std::string any(const Arguments& a) {
   constexpr int64_t kMostInGroup = 1 << 30;
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (product({4, a.n, p.pixels, p.c}) < 0)
-    return fmt::format("{} samples of {} pixels and {} channels: more than 64 bits can count", a.n, p.pixels, p.c);
-  if (p.group_size() > kMostInGroup) return fmt::format("groups of {} elements: there may be {}", p.group_size(), kMostInGroup);
+    return fmt::format("{} samples of {} pixels and {} channels: the size overflows 64 bits", a.n, p.pixels, p.c);
+  if (p.group_size() > kMostInGroup) return fmt::format("groups of {} elements: the limit is {}", p.group_size(), kMostInGroup);
   const int64_t blocks = product({a.n, p.groups});
   if (blocks < 0 || blocks > device::kMostBlocks) return fmt::format("{} samples of {} groups: too many for a grid", a.n, p.groups);
   return "";
@@ -28,7 +28,7 @@ std::string quads(const Arguments& a, std::initializer_list<const void*> arrays)
   const int64_t c = a.problem.c, k = c / a.problem.groups;
   if (c % 4 != 0) return fmt::format("{} channels are not a multiple of 4", c);
   if (!std::has_single_bit(static_cast<uint64_t>(k)) || k > 128)
-    return fmt::format("{} channels a group: it takes powers of two up to 128", k);
+    return fmt::format("{} channels per group: this version supports powers of two up to 128", k);
   return device::why_not_aligned(arrays);
 }
 
@@ -41,7 +41,7 @@ std::string fits(const Problem& p, int64_t arrays) {
 }
 
 std::string pairs(const Forward&) { return ""; }
-std::string pairs(const Backward& a) { return !a.dgamma == !a.dbeta ? "" : "dgamma and dbeta are wanted both or neither"; }
+std::string pairs(const Backward& a) { return !a.dgamma == !a.dbeta ? "" : "dgamma and dbeta must both be set or both be null"; }
 
 template <class Arguments>
 std::string two_pass(const Arguments& a) {
@@ -71,5 +71,7 @@ constexpr device::Preferred kPreferred{{"slab_in_shared_memory", "four_channels"
 
 device::Versions<Forward> forward_versions() { return {"evo_norm_forward", kVersions<Forward>, kPreferred}; }
 device::Versions<Backward> backward_versions() { return {"evo_norm_backward", kVersions<Backward>, kPreferred}; }
+
+const device::Registered kRegistered(forward_versions(), backward_versions());
 
 }  // namespace skewbench::evo_norm

@@ -3,8 +3,8 @@
 //
 //   y = [relu]( gamma[c] * (x - mean[n,g]) * rstd[n,g] + beta[c] [+ residual] )
 //
-// Mean and biased variance are taken per sample and group of c / groups consecutive channels; rstd = 1 / sqrt(var + eps).
-// Two passes over x (sum, then centred squares): a mean that is large against the spread costs no accuracy.
+// Mean and biased variance are computed per sample and group of c / groups consecutive channels; rstd = 1 / sqrt(var + eps). Two passes
+// over x (sum, then centred squares) keep the result accurate even if the mean is much larger than the spread.
 #pragma once
 
 #include <cstdint>
@@ -17,84 +17,59 @@ namespace skewbench::group_norm {
 struct Problem {
   int64_t pixels = 0, c = 0, groups = 1;  ///< c divisible by groups
   float eps = 1e-5f;
-  bool affine = true;  ///< gamma and beta are there; without, they are 1 and 0 and the pointers are ignored
+  bool affine = true;  ///< if false, gamma is 1, beta is 0 and their pointers are ignored
   bool relu = false;   ///< ReLU at the end
-  bool add = false;    ///< a residual is added before it
+  bool add = false;    ///< adds a residual before the ReLU
 };
 
 /// Throws unless sizes are positive, c % groups == 0 and eps > 0.
 void check(const Problem& problem);
 
-/// x, y, residual [n, pixels, c]; gamma, beta [c]; mean, rstd [n, groups], kept for the backward pass.
-/// y may be x or residual. T is float or double.
+/// Also saves mean and rstd for the backward pass. y may alias x. On the host and in v5 it may also alias the residual.
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* gamma, const T* beta, const T* residual, T* y, T* mean, T* rstd);
-
-/// Gradients of a loss with dy = dloss/dy [n, pixels, c]. With g = dy where y > 0 (all of dy without ReLU):
-///   dresidual = g;  dbeta[c] = sum g;  dgamma[c] = sum g * xhat;
-///   dx = rstd * (gamma g - mean(gamma g) - xhat * mean(gamma g xhat)), means over the sample's group.
-/// x and y are those of the forward pass; y is read only with relu, dresidual written only with add (null: not wanted),
-/// dgamma and dbeta only with affine (both or neither may be null). dx or dresidual may be dy.
-template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* y, const T* dy, const T* gamma, const T* mean, const T* rstd,
-                  T* dx, T* dresidual, T* dgamma, T* dbeta);
-
-/// Production: vectorised over channels, one sample at a time so that it stays in the cache between the passes.
-void forward_host(const Problem& problem, int64_t n, const float* x, const float* gamma, const float* beta, const float* residual, float* y,
-                  float* mean, float* rstd);
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* y, const float* dy, const float* gamma,
-                   const float* mean, const float* rstd, float* dx, float* dresidual, float* dgamma, float* dbeta);
-
-// On the device. All pointers are device memory.
-
-/// y = [relu](norm(x) [+ residual]). y may be x; from v5 on it may be the residual, too.
-struct Forward {
+struct BasicForward {
   Problem problem;
   int64_t n;
-  const float* x;      ///< [n, pixels, c]
-  const float* gamma;  ///< [c], as beta; ignored unless problem.affine
-  const float* beta;
-  const float* residual;  ///< [n, pixels, c]; ignored unless problem.add
-  float* y;               ///< [n, pixels, c]
-  float* mean;            ///< [n, groups], as rstd
-  float* rstd;
+  const T* x;      ///< [n, pixels, c]
+  const T* gamma;  ///< [c], like beta; ignored unless problem.affine
+  const T* beta;
+  const T* residual;  ///< [n, pixels, c]; ignored unless problem.add
+  T* y;               ///< [n, pixels, c]
+  T* mean;            ///< [n, groups], like rstd
+  T* rstd;
   int64_t size() const { return n * problem.pixels * problem.c; }
-  /// The least that any version must read, and write.
   int64_t bytes_read() const { return 4 * (size() * (problem.add ? 2 : 1) + (problem.affine ? 2 * problem.c : 0)); }
   int64_t bytes_written() const { return 4 * (size() + 2 * n * problem.groups); }
-  double flops() const { return 0; }  ///< by the suite's convention: convolutions and linear layers only
 };
+SKEWBENCH_OPERATION(Forward, forward_versions);
 
-/// The gradients of group_norm.h. dx or dresidual may be dy.
-struct Backward {
+/// x, y, mean and rstd come from the forward pass. dx or dresidual may alias dy. With g = dy masked by the ReLU:
+///   dresidual = g;  dbeta[c] = sum g;  dgamma[c] = sum g * xhat;
+///   dx = rstd * (gamma g - mean(gamma g) - xhat * mean(gamma g xhat)), with means over the sample's group.
+template <class T>
+struct BasicBackward {
   Problem problem;
   int64_t n;
-  const float* x;  ///< [n, pixels, c], as y and dy
-  const float* y;  ///< ignored unless problem.relu
-  const float* dy;
-  const float* gamma;  ///< [c]; ignored unless problem.affine
-  const float* mean;   ///< [n, groups], as rstd
-  const float* rstd;
-  float* dx;         ///< [n, pixels, c], as dresidual
-  float* dresidual;  ///< ignored unless problem.add; null: not wanted
-  float* dgamma;     ///< [c], as dbeta; ignored unless problem.affine; both null: not wanted
-  float* dbeta;
+  const T* x;  ///< [n, pixels, c], like y and dy
+  const T* y;  ///< ignored unless problem.relu
+  const T* dy;
+  const T* gamma;  ///< [c]; ignored unless problem.affine
+  const T* mean;   ///< [n, groups], like rstd
+  const T* rstd;
+  T* dx;         ///< [n, pixels, c], like dresidual
+  T* dresidual;  ///< ignored unless problem.add; null: not computed
+  T* dgamma;     ///< [c], like dbeta; ignored unless problem.affine; both null: not computed
+  T* dbeta;
   int64_t size() const { return n * problem.pixels * problem.c; }
   bool wants_residual() const { return problem.add && dresidual; }
   bool wants_parameters() const { return problem.affine && dgamma; }
   int64_t bytes_read() const { return 4 * (size() * (problem.relu ? 3 : 2) + 2 * n * problem.groups + (problem.affine ? problem.c : 0)); }
   int64_t bytes_written() const { return 4 * (size() * (wants_residual() ? 2 : 1) + (wants_parameters() ? 2 * problem.c : 0)); }
-  double flops() const { return 0; }
 };
+SKEWBENCH_OPERATION(Backward, backward_versions);
 
-/// The most shared memory that v4 and v5 take for a group, in bytes. With the 8 KiB of their reductions it stays below the
-/// 99 KiB that a block may have on every GPU from sm_80 on.
+/// Shared memory limit of v4 and v5 for a group. Together with 8 KiB for reductions it stays below the 99 KiB per block that every GPU
+/// from sm_80 on provides.
 inline constexpr int64_t kMostSharedBytes = 90 * 1024;
-
-device::Versions<Forward> forward_versions();
-device::Versions<Backward> backward_versions();
-
-SKEWBENCH_LAUNCHERS(launch, Forward);
-SKEWBENCH_LAUNCHERS(launch, Backward);
 
 }  // namespace skewbench::group_norm

@@ -38,13 +38,13 @@ struct Expected {
     const auto& p = at.problem;
     Doubles of_y(x.size()), of_dx(x.size()), of_dresidual(x.size()), of_mean(static_cast<std::size_t>(at.groups())),
         of_rstd(of_mean.size());
-    forward_ref<double>(p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(), to_double(residual).data(),
-                        of_y.data(), of_mean.data(), of_rstd.data());
+    run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(), to_double(residual).data(),
+                                 of_y.data(), of_mean.data(), of_rstd.data()});
     y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);  // and so they are given to the backward pass
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
-    backward_ref<double>(p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(), to_double(gamma).data(),
-                         to_double(mean).data(), to_double(rstd).data(), of_dx.data(), of_dresidual.data(), of_dgamma.data(),
-                         of_dbeta.data());
+    run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(), to_double(gamma).data(),
+                                  to_double(mean).data(), to_double(rstd).data(), of_dx.data(), of_dresidual.data(), of_dgamma.data(),
+                                  of_dbeta.data()});
     dx = to_float(of_dx), dresidual = to_float(of_dresidual), dgamma = to_float(of_dgamma), dbeta = to_float(of_dbeta);
     magnitudes(at);
   }

@@ -279,7 +279,7 @@ TEST(GroupNormCudaRefusals, SayWhatAndWhy) {
     EXPECT_EQ(backward(version, problem(4, 8, 3)), "8 channels are not divisible by 3 groups");
     EXPECT_EQ(forward(version, {.pixels = 4, .c = 8, .groups = 2, .eps = 0}), "eps is 0, it must be positive");
     EXPECT_EQ(forward(version, problem(int64_t{1} << 40, 1 << 20, 2)),
-              "2 samples of 1099511627776 pixels and 1048576 channels are more than 64 bits can count");
+              "2 samples of 1099511627776 pixels and 1048576 channels overflow a 64-bit size");
   }
   for (const int version : {1, 2, 4, 5}) {
     EXPECT_EQ(forward(version, problem(4, 8, 2), 65535), "");
@@ -304,7 +304,7 @@ TEST(GroupNormCudaRefusals, SayWhatAndWhy) {
   EXPECT_EQ(forward_versions()[2].why_not({problem(4, 8, 2), 1, {}, {}, {}, {}, reinterpret_cast<float*>(20), {}, {}}),
             "the address 0x14 is not a multiple of 16, which 16-byte accesses need");
   EXPECT_EQ(backward_versions()[0].why_not({problem(4, 8, 2), 1, {}, {}, {}, {}, {}, {}, {}, {}, reinterpret_cast<float*>(16), {}}),
-            "dgamma and dbeta are wanted both or neither");
+            "dgamma and dbeta must both be set or both be null");
 }
 
 }  // namespace

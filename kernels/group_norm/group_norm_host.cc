@@ -222,50 +222,50 @@ void input_gradient(const Rows& rows, const Scratch& scratch, const float* x, co
 
 }  // namespace
 
-void forward_host(const Problem& problem, int64_t n, const float* x, const float* gamma, const float* beta, const float* residual, float* y,
-                  float* mean, float* rstd) {
+void run_host(const Forward& a) {
+  const Problem& problem = a.problem;
   check(problem);
   const Rows rows(problem);
   Scratch scratch(rows, problem.groups);
   auto* const last_pass = problem.add ? (problem.relu ? &normalise<true, true> : &normalise<true, false>)
                                       : (problem.relu ? &normalise<false, true> : &normalise<false, false>);
-  const auto scale = [&](int64_t lane) { return problem.affine ? gamma[rows.channel(lane)] : 1.0f; };
-  fill_lanes(rows, scratch.shift, [&](int64_t lane) { return problem.affine ? beta[rows.channel(lane)] : 0.0f; });
-  for (int64_t i = 0; i < n; ++i) {
+  const auto scale = [&](int64_t lane) { return problem.affine ? a.gamma[rows.channel(lane)] : 1.0f; };
+  fill_lanes(rows, scratch.shift, [&](int64_t lane) { return problem.affine ? a.beta[rows.channel(lane)] : 0.0f; });
+  for (int64_t i = 0; i < a.n; ++i) {
     const int64_t at = i * rows.elements;
-    float* const m = mean + i * problem.groups;
-    float* const r = rstd + i * problem.groups;
-    statistics(problem, rows, scratch, x + at, m, r);
+    float* const m = a.mean + i * problem.groups;
+    float* const r = a.rstd + i * problem.groups;
+    statistics(problem, rows, scratch, a.x + at, m, r);
     fill_lanes(rows, scratch.mean, [&](int64_t lane) { return m[rows.group(lane)]; });
     fill_lanes(rows, scratch.factor, [&](int64_t lane) { return scale(lane) * r[rows.group(lane)]; });
-    last_pass(rows, scratch, x + at, problem.add ? residual + at : nullptr, y + at);
+    last_pass(rows, scratch, a.x + at, problem.add ? a.residual + at : nullptr, a.y + at);
   }
 }
 
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* y, const float* dy, const float* gamma,
-                   const float* mean, const float* rstd, float* dx, float* dresidual, float* dgamma, float* dbeta) {
+void run_host(const Backward& a) {
+  const Problem& problem = a.problem;
   check(problem);
   const Rows rows(problem);
   Scratch scratch(rows, problem.groups);
-  const bool wants_affine = problem.affine && dgamma, keeps = problem.add && dresidual;
+  const bool wants_affine = problem.affine && a.dgamma, keeps = problem.add && a.dresidual;
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
   auto* const first_pass = problem.relu ? (keeps ? &sum_gradients<true, true> : &sum_gradients<true, false>)
                                         : (keeps ? &sum_gradients<false, true> : &sum_gradients<false, false>);
   // With the residual's gradient stored the second pass reads that, already masked.
   auto* const second_pass = problem.relu && !keeps ? &input_gradient<true> : &input_gradient<false>;
   if (wants_affine) {
-    std::fill(dgamma, dgamma + problem.c, 0.0f);
-    std::fill(dbeta, dbeta + problem.c, 0.0f);
+    std::fill(a.dgamma, a.dgamma + problem.c, 0.0f);
+    std::fill(a.dbeta, a.dbeta + problem.c, 0.0f);
   }
-  const auto scale = [&](int64_t lane) { return problem.affine ? gamma[rows.channel(lane)] : 1.0f; };
-  for (int64_t i = 0; i < n; ++i) {
+  const auto scale = [&](int64_t lane) { return problem.affine ? a.gamma[rows.channel(lane)] : 1.0f; };
+  for (int64_t i = 0; i < a.n; ++i) {
     const int64_t at = i * rows.elements;
-    const float* const m = mean + i * problem.groups;
-    const float* const r = rstd + i * problem.groups;
-    const float* const y_i = problem.relu ? y + at : nullptr;
-    float* const kept = keeps ? dresidual + at : nullptr;
+    const float* const m = a.mean + i * problem.groups;
+    const float* const r = a.rstd + i * problem.groups;
+    const float* const y_i = problem.relu ? a.y + at : nullptr;
+    float* const kept = keeps ? a.dresidual + at : nullptr;
     fill_lanes(rows, scratch.mean, [&](int64_t lane) { return m[rows.group(lane)]; });
-    first_pass(rows, scratch, x + at, y_i, dy + at, kept);
+    first_pass(rows, scratch, a.x + at, y_i, a.dy + at, kept);
 
     double* const sums = scratch.group_sums.data();
     std::fill(sums, sums + 2 * problem.groups, 0.0);
@@ -276,8 +276,8 @@ void backward_host(const Problem& problem, int64_t n, const float* x, const floa
       sums[g] += static_cast<double>(scale(lane)) * sum;
       sums[problem.groups + g] += static_cast<double>(scale(lane)) * sum_xhat;
       if (wants_affine) {
-        dbeta[channel] += sum;
-        dgamma[channel] += sum_xhat;
+        a.dbeta[channel] += sum;
+        a.dgamma[channel] += sum_xhat;
       }
     }
     for (int64_t g = 0; g < 2 * problem.groups; ++g) sums[g] /= size;
@@ -287,7 +287,7 @@ void backward_host(const Problem& problem, int64_t n, const float* x, const floa
       const int64_t g = rows.group(lane);
       return static_cast<float>(static_cast<double>(r[g]) * r[g] * sums[problem.groups + g]);
     });
-    second_pass(rows, scratch, x + at, y_i, keeps ? kept : dy + at, dx + at);
+    second_pass(rows, scratch, a.x + at, y_i, keeps ? kept : a.dy + at, a.dx + at);
   }
 }
 

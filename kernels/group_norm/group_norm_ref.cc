@@ -13,7 +13,8 @@ void check(const Problem& problem) {
 }
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* gamma, const T* beta, const T* residual, T* y, T* mean, T* rstd) {
+void run_ref(const BasicForward<T>& a) {
+  const auto [problem, n, x, gamma, beta, residual, y, mean, rstd] = a;
   check(problem);
   const int64_t c_per_group = problem.c / problem.groups, sample = problem.pixels * problem.c;
   const double size = static_cast<double>(problem.pixels * c_per_group);
@@ -45,8 +46,8 @@ void forward_ref(const Problem& problem, int64_t n, const T* x, const T* gamma, 
 }
 
 template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* y, const T* dy, const T* gamma, const T* mean, const T* rstd,
-                  T* dx, T* dresidual, T* dgamma, T* dbeta) {
+void run_ref(const BasicBackward<T>& a) {
+  const auto [problem, n, x, y, dy, gamma, mean, rstd, dx, dresidual, dgamma, dbeta] = a;
   check(problem);
   const int64_t c_per_group = problem.c / problem.groups, sample = problem.pixels * problem.c;
   const double size = static_cast<double>(problem.pixels * c_per_group);
@@ -87,11 +88,7 @@ void backward_ref(const Problem& problem, int64_t n, const T* x, const T* y, con
     }
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, const float*, const float*, const float*, float*, float*, float*);
-template void forward_ref(const Problem&, int64_t, const double*, const double*, const double*, const double*, double*, double*, double*);
-template void backward_ref(const Problem&, int64_t, const float*, const float*, const float*, const float*, const float*, const float*,
-                           float*, float*, float*, float*);
-template void backward_ref(const Problem&, int64_t, const double*, const double*, const double*, const double*, const double*,
-                           const double*, double*, double*, double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackward);
 
 }  // namespace skewbench::group_norm

@@ -14,7 +14,7 @@ TEST(GroupNorm, HandComputed) {
   const Problem problem{.pixels = 1, .c = 4, .groups = 2, .eps = 3, .relu = true, .add = true};
   const double x[] = {1, 3, 10, 10}, gamma[] = {2, 2, 1, 1}, beta[] = {0, 1, 5, -5}, residual[] = {0.5, 0, 0, 0};
   double y[4], mean[2], rstd[2];
-  forward_ref(problem, 1, x, gamma, beta, residual, y, mean, rstd);
+  run_ref(BasicForward<double>{problem, 1, x, gamma, beta, residual, y, mean, rstd});
   EXPECT_EQ(mean[0], 2);
   EXPECT_EQ(rstd[0], 0.5);  // 1 / sqrt(1 + 3): eps is inside the root, the variance divided by 2
   EXPECT_EQ(mean[1], 10);
@@ -29,12 +29,12 @@ TEST(GroupNorm, GradientsAreCentralDifferences) {
     const auto dy = normals<double>(36, 5);
     Doubles y(36), mean(4), rstd(4), dx(36), dresidual(36), dgamma(6), dbeta(6);
     const auto loss = [&] {
-      forward_ref<double>(p, 2, x.data(), gamma.data(), beta.data(), residual.data(), y.data(), mean.data(), rstd.data());
+      run_ref(BasicForward<double>{p, 2, x.data(), gamma.data(), beta.data(), residual.data(), y.data(), mean.data(), rstd.data()});
       return test_arrays::dot(y, dy);
     };
     loss();
-    backward_ref<double>(p, 2, x.data(), y.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dresidual.data(),
-                         dgamma.data(), dbeta.data());
+    run_ref(BasicBackward<double>{p, 2, x.data(), y.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dresidual.data(),
+                                  dgamma.data(), dbeta.data()});
     EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx)) << flags;
     EXPECT_TRUE(!p.add || test_arrays::gradient_matches(loss, residual, dresidual)) << flags;
     EXPECT_TRUE(!p.affine || test_arrays::gradient_matches(loss, gamma, dgamma)) << flags;
@@ -47,9 +47,9 @@ struct OnHost {
       : y(at.size(), 1), mean(at.groups()), rstd(at.groups()), dx(at.size(), 1), dresidual(at.size()), dgamma(at.problem.c),
         dbeta(at.problem.c) {
     const Floats x = e.x, dy = e.dy;
-    forward_host(at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), y.data(), mean.data(), rstd.data());
-    backward_host(at.problem, at.n, e.x.data(), e.y.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(),
-                  dresidual.data(), dgamma.data(), dbeta.data());
+    run_host(Forward{at.problem, at.n, e.x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), y.data(), mean.data(), rstd.data()});
+    run_host(Backward{at.problem, at.n, e.x.data(), e.y.data(), e.dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx.data(),
+                      dresidual.data(), dgamma.data(), dbeta.data()});
     const auto same = [](const Floats& a, const Floats& b) { return std::memcmp(a.data(), b.data(), a.size() * sizeof(float)) == 0; };
     EXPECT_TRUE(same(x, e.x) && same(dy, e.dy));
     for (const auto* output : {&y, &mean, &rstd, &dx, &dresidual, &dgamma, &dbeta}) EXPECT_TRUE(output->guards_intact());
@@ -108,14 +108,14 @@ TEST(GroupNorm, OutputsMayOverwriteInputs) {
     const Expected e(at);
     const OnHost apart(at, e);
     Floats mean = e.mean, rstd = e.rstd, dgamma = e.dgamma, dbeta = e.dbeta, x = e.x, residual = e.residual, dy = e.dy, other(x.size());
-    forward_host(at.problem, 2, x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), x.data(), mean.data(), rstd.data());
+    run_host(Forward{at.problem, 2, x.data(), e.gamma.data(), e.beta.data(), e.residual.data(), x.data(), mean.data(), rstd.data()});
     EXPECT_TRUE(same_bits(x, apart.y.span()));
-    forward_host(at.problem, 2, e.x.data(), e.gamma.data(), e.beta.data(), residual.data(), residual.data(), mean.data(), rstd.data());
+    run_host(Forward{at.problem, 2, e.x.data(), e.gamma.data(), e.beta.data(), residual.data(), residual.data(), mean.data(), rstd.data()});
     EXPECT_TRUE(same_bits(residual, apart.y.span()));
     const auto backward = [&](float* dx, float* dresidual) {
       dy = e.dy;
-      backward_host(at.problem, 2, e.x.data(), e.y.data(), dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx, dresidual,
-                    dgamma.data(), dbeta.data());
+      run_host(Backward{at.problem, 2, e.x.data(), e.y.data(), dy.data(), e.gamma.data(), e.mean.data(), e.rstd.data(), dx, dresidual,
+                        dgamma.data(), dbeta.data()});
     };
     backward(dy.data(), other.data());
     EXPECT_TRUE(same_bits(dy, apart.dx.span())) << "dx over dy";

@@ -14,7 +14,7 @@ std::string check_sizes(const Problem& p, int64_t n) {
   if (p.c % p.groups != 0) return fmt::format("{} channels are not divisible by {} groups", p.c, p.groups);
   if (!(p.eps > 0)) return fmt::format("eps is {}, it must be positive", p.eps);
   if (product({n, p.pixels, p.c, 8}) < 0)
-    return fmt::format("{} samples of {} pixels and {} channels are more than 64 bits can count", n, p.pixels, p.c);
+    return fmt::format("{} samples of {} pixels and {} channels overflow a 64-bit size", n, p.pixels, p.c);
   return "";
 }
 
@@ -24,7 +24,7 @@ std::string check_blocks(const Problem& p, int64_t n) {
   return "";
 }
 
-// v3 numbers the groups of all samples.
+// v3 uses one index for the groups of all samples.
 std::string check_items(const Problem& p, int64_t n) {
   if (product({n, p.groups}) <= kMostBlocks) return "";
   return fmt::format("{} samples of {} groups are more than {} groups in all", n, p.groups, kMostBlocks);
@@ -52,7 +52,7 @@ std::string check_quads(const Backward& a) {
                                  a.wants_residual() ? a.dresidual : nullptr});
 }
 
-// In shared memory: x, backward also the gradient behind the ReLU.
+// Arrays in shared memory: x, and in the backward pass also the masked gradient.
 int64_t arrays(const Forward&) { return 1; }
 int64_t arrays(const Backward&) { return 2; }
 
@@ -62,7 +62,7 @@ std::string check_use(const Forward& a, bool is_fused) {
 }
 std::string check_use(const Backward& a, bool) {
   if (!a.problem.affine || (a.dgamma == nullptr) == (a.dbeta == nullptr)) return "";
-  return "dgamma and dbeta are wanted both or neither";
+  return "dgamma and dbeta must both be set or both be null";
 }
 
 template <int version, class Arguments>
@@ -73,7 +73,7 @@ std::string why_not(const Arguments& a) {
                           [&] { return check_use(a, version == 5); });
 }
 
-// The samples' sums for dgamma and dbeta.
+// Scratch memory for the per-sample sums of dgamma and dbeta.
 int64_t partial_bytes(const Forward&) { return 0; }
 int64_t partial_bytes(const Backward& a) { return a.wants_parameters() ? 2 * a.n * a.problem.c * 4 : 0; }
 
@@ -89,5 +89,7 @@ constexpr device::Preferred kPreferred{{"fused_add_relu", "vectorised_persistent
 
 device::Versions<Forward> forward_versions() { return {"group_norm_forward", kVersions<Forward>, kPreferred}; }
 device::Versions<Backward> backward_versions() { return {"group_norm_backward", kVersions<Backward>, kPreferred}; }
+
+const device::Registered kRegistered(forward_versions(), backward_versions());
 
 }  // namespace skewbench::group_norm

@@ -1,9 +1,12 @@
 // Fully connected layer: y[n,k] = bias[k] + sum over c of x[n,c] * weights[k,c].
 //
-// Row-major float32: x [n,c], weights [k,c], y [n,k].
+// Arrays are row-major. Unlike a convolution, the layer needs no plan: the host reads the weights in place, because at classifier sizes a
+// re-layout per update costs more than it saves.
 #pragma once
 
 #include <cstdint>
+
+#include "kernels/device/versions.h"
 
 namespace skewbench::linear {
 
@@ -15,40 +18,49 @@ struct Problem {
   void validate() const;                  ///< throws Error unless both extents are positive and below 2^31
 };
 
-/// Plain loops with double accumulators, T = float or double; bias [k] may be null.
+/// y = x * weights' + bias. With `relu`, y = max(y, 0), and the caller must mask dy before the backward passes.
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* weights, const T* bias, T* y);
-
-/// dx [n,c] = dy [n,k] * weights, overwritten.
-template <class T>
-void backward_input_ref(const Problem& problem, int64_t n, const T* dy, const T* weights, T* dx);
-
-/// dweights [k,c] and dbias [k] (may be null), overwritten.
-template <class T>
-void backward_weights_ref(const Problem& problem, int64_t n, const T* x, const T* dy, T* dweights, T* dbias);
-
-/// The CPU production version, on the calling thread. The weights are used where they lie: a re-layout per update costs
-/// more than it saves at the sizes of classifiers. The same call on the same data gives the same bits.
-class Host {
- public:
-  /// `relu`: forward() returns max(y, 0); a backward call then wants dy with the zeros of y already applied.
-  Host(const Problem& problem, bool has_bias, bool relu);
-
-  /// weights [k,c] and bias [k] (ignored without has_bias) of the calls that follow; read in place by each of them.
-  void set_weights(const float* weights, const float* bias);
-
-  void forward(int64_t n, const float* x, float* y);           ///< x [n,c] -> y [n,k]
-  void backward_input(int64_t n, const float* dy, float* dx);  ///< dy [n,k] -> dx [n,c], overwritten
-  /// x, dy -> dweights [k,c] and dbias [k] (ignored without has_bias), overwritten.
-  void backward_weights(int64_t n, const float* x, const float* dy, float* dweights, float* dbias);
-
-  const Problem& problem() const { return problem_; }
-
- private:
-  Problem problem_;
-  bool has_bias_, relu_;
-  const float* weights_ = nullptr;
-  const float* bias_ = nullptr;
+struct BasicForward {
+  Problem problem;
+  int64_t n;
+  const T* x;        ///< [n, c]
+  const T* weights;  ///< [k, c]
+  const T* bias;     ///< [k] or null
+  T* y;              ///< [n, k], overwritten
+  bool relu = false;
+  int64_t bytes_read() const { return 4 * (n * problem.c + problem.k * problem.c + (bias ? problem.k : 0)); }
+  int64_t bytes_written() const { return 4 * n * problem.k; }
+  double flops() const { return problem.flops_forward(n); }
 };
+SKEWBENCH_OPERATION(Forward, forward_versions);
+
+/// dx = dy * weights.
+template <class T>
+struct BasicBackwardInput {
+  Problem problem;
+  int64_t n;
+  const T* dy;       ///< [n, k]
+  const T* weights;  ///< [k, c]
+  T* dx;             ///< [n, c], overwritten
+  int64_t bytes_read() const { return 4 * (n * problem.k + problem.k * problem.c); }
+  int64_t bytes_written() const { return 4 * n * problem.c; }
+  double flops() const { return problem.flops_forward(n); }
+};
+SKEWBENCH_OPERATION(BackwardInput, backward_input_versions);
+
+/// dweights = dy' * x, dbias = column sums of dy.
+template <class T>
+struct BasicBackwardWeights {
+  Problem problem;
+  int64_t n;
+  const T* x;   ///< [n, c]
+  const T* dy;  ///< [n, k]
+  T* dweights;  ///< [k, c], overwritten
+  T* dbias;     ///< [k], overwritten, or null
+  int64_t bytes_read() const { return 4 * (n * problem.c + n * problem.k); }
+  int64_t bytes_written() const { return 4 * (problem.k * problem.c + (dbias ? problem.k : 0)); }
+  double flops() const { return problem.flops_forward(n); }
+};
+SKEWBENCH_OPERATION(BackwardWeights, backward_weights_versions);
 
 }  // namespace skewbench::linear

@@ -12,19 +12,21 @@ void Problem::validate() const {
 }
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, const T* weights, const T* bias, T* y) {
+void run_ref(const BasicForward<T>& a) {
+  const auto [problem, n, x, weights, bias, y, relu] = a;
   problem.validate();
   const auto [c, k] = problem;
   for (int64_t i = 0; i < n; ++i)
     for (int64_t ik = 0; ik < k; ++ik) {
       double sum = bias ? double(bias[ik]) : 0.0;
       for (int64_t ic = 0; ic < c; ++ic) sum += double(x[i * c + ic]) * double(weights[ik * c + ic]);
-      y[i * k + ik] = T(sum);
+      y[i * k + ik] = relu && T(sum) < 0 ? T(0) : T(sum);
     }
 }
 
 template <class T>
-void backward_input_ref(const Problem& problem, int64_t n, const T* dy, const T* weights, T* dx) {
+void run_ref(const BasicBackwardInput<T>& a) {
+  const auto [problem, n, dy, weights, dx] = a;
   problem.validate();
   const auto [c, k] = problem;
   for (int64_t i = 0; i < n; ++i)
@@ -36,7 +38,8 @@ void backward_input_ref(const Problem& problem, int64_t n, const T* dy, const T*
 }
 
 template <class T>
-void backward_weights_ref(const Problem& problem, int64_t n, const T* x, const T* dy, T* dweights, T* dbias) {
+void run_ref(const BasicBackwardWeights<T>& a) {
+  const auto [problem, n, x, dy, dweights, dbias] = a;
   problem.validate();
   const auto [c, k] = problem;
   for (int64_t ik = 0; ik < k; ++ik) {
@@ -52,11 +55,8 @@ void backward_weights_ref(const Problem& problem, int64_t n, const T* x, const T
   }
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, const float*, const float*, float*);
-template void forward_ref(const Problem&, int64_t, const double*, const double*, const double*, double*);
-template void backward_input_ref(const Problem&, int64_t, const float*, const float*, float*);
-template void backward_input_ref(const Problem&, int64_t, const double*, const double*, double*);
-template void backward_weights_ref(const Problem&, int64_t, const float*, const float*, float*, float*);
-template void backward_weights_ref(const Problem&, int64_t, const double*, const double*, double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackwardInput);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackwardWeights);
 
 }  // namespace skewbench::linear

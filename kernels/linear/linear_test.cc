@@ -20,9 +20,9 @@ TEST(LinearRef, HandComputed) {
   const Problem problem{2, 3};
   const float x[] = {1, 2, 3, 4}, weights[] = {1, 0, 0, 1, 10, 100}, bias[] = {0.5f, 0.25f, 0}, dy[] = {1, 2, 3, 0, 0, 1};
   float y[6], dx[4], dweights[6], dbias[3];
-  forward_ref(problem, 2, x, weights, bias, y);
-  backward_input_ref(problem, 2, dy, weights, dx);
-  backward_weights_ref(problem, 2, x, dy, dweights, dbias);
+  run_ref(Forward{problem, 2, x, weights, bias, y});
+  run_ref(BackwardInput{problem, 2, dy, weights, dx});
+  run_ref(BackwardWeights{problem, 2, x, dy, dweights, dbias});
   const float want_y[] = {1.5f, 2.25f, 210, 3.5f, 4.25f, 430}, want_dx[] = {31, 302, 10, 100};
   const float want_dweights[] = {1, 2, 2, 4, 6, 10}, want_dbias[] = {1, 2, 4};
   EXPECT_TRUE(same_bits(y, want_y));
@@ -38,11 +38,11 @@ TEST(LinearRef, GradientsAreCentralDifferences) {
   const auto dy = normals<double>(n * 3, 3);
   Array<double> y(dy.size()), dx(x.size()), dweights(15), dbias(3);
   auto loss = [&] {
-    forward_ref(problem, n, x.data(), weights.data(), bias.data(), y.data());
+    run_ref(BasicForward<double>{problem, n, x.data(), weights.data(), bias.data(), y.data()});
     return test_arrays::dot(y, dy);
   };
-  backward_input_ref(problem, n, dy.data(), weights.data(), dx.data());
-  backward_weights_ref(problem, n, x.data(), dy.data(), dweights.data(), dbias.data());
+  run_ref(BasicBackwardInput<double>{problem, n, dy.data(), weights.data(), dx.data()});
+  run_ref(BasicBackwardWeights<double>{problem, n, x.data(), dy.data(), dweights.data(), dbias.data()});
   EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
   EXPECT_TRUE(test_arrays::gradient_matches(loss, weights, dweights));
   EXPECT_TRUE(test_arrays::gradient_matches(loss, bias, dbias));
@@ -72,25 +72,23 @@ struct Outputs {
       : y(at.n * at.k, shift), dx(at.n * at.c, shift), dweights(at.c * at.k, shift), dbias(at.k, shift) {}
 };
 
-Outputs run_host(const Case& at, const Inputs& in, int64_t shift) {
+Outputs host_outputs(const Case& at, const Inputs& in, int64_t shift) {
   Outputs out(at, shift);
   const Inputs before = in;
-  Host host({at.c, at.k}, true, false);
-  host.set_weights(in.weights.data(), in.bias.data());
-  host.forward(at.n, in.x.data(), out.y.data());
-  host.backward_input(at.n, in.dy.data(), out.dx.data());
-  host.backward_weights(at.n, in.x.data(), in.dy.data(), out.dweights.data(), out.dbias.data());
+  run_host(Forward{{at.c, at.k}, at.n, in.x.data(), in.weights.data(), in.bias.data(), out.y.data()});
+  run_host(BackwardInput{{at.c, at.k}, at.n, in.dy.data(), in.weights.data(), out.dx.data()});
+  run_host(BackwardWeights{{at.c, at.k}, at.n, in.x.data(), in.dy.data(), out.dweights.data(), out.dbias.data()});
   for (const Guarded<float>* array : {&out.y, &out.dx, &out.dweights, &out.dbias}) EXPECT_TRUE(array->guards_intact());
   EXPECT_TRUE(before.x == in.x && before.weights == in.weights && before.bias == in.bias && before.dy == in.dy);
   return out;
 }
 
-Outputs run_ref(const Case& at, const Inputs& in) {
+Outputs reference_outputs(const Case& at, const Inputs& in) {
   const Problem problem{at.c, at.k};
   Outputs out(at);
-  forward_ref(problem, at.n, in.x.data(), in.weights.data(), in.bias.data(), out.y.data());
-  backward_input_ref(problem, at.n, in.dy.data(), in.weights.data(), out.dx.data());
-  backward_weights_ref(problem, at.n, in.x.data(), in.dy.data(), out.dweights.data(), out.dbias.data());
+  run_ref(Forward{problem, at.n, in.x.data(), in.weights.data(), in.bias.data(), out.y.data()});
+  run_ref(BackwardInput{problem, at.n, in.dy.data(), in.weights.data(), out.dx.data()});
+  run_ref(BackwardWeights{problem, at.n, in.x.data(), in.dy.data(), out.dweights.data(), out.dbias.data()});
   return out;
 }
 
@@ -98,7 +96,7 @@ TEST_P(LinearHost, ExactOnIntegers) {
   const Case at = GetParam();
   const Inputs in{small_integers<float>(at.n * at.c, 5, 0), small_integers<float>(at.c * at.k, 5, 1), small_integers<float>(at.k, 5, 2),
                   small_integers<float>(at.n * at.k, 5, 3)};
-  const Outputs got = run_host(at, in, 1), want = run_ref(at, in);
+  const Outputs got = host_outputs(at, in, 1), want = reference_outputs(at, in);
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dweights, &Outputs::dbias})
     EXPECT_TRUE(same_numbers((got.*member).span(), (want.*member).span()));
 }
@@ -107,7 +105,8 @@ TEST_P(LinearHost, WithinBoundOnRandomNumbersAndTwiceTheSame) {
   const Case at = GetParam();
   const Inputs in{normals<float>(at.n * at.c, 0), normals<float>(at.c * at.k, 1), normals<float>(at.k, 2), normals<float>(at.n * at.k, 3)};
   const Inputs absolute{magnitudes(in.x), magnitudes(in.weights), magnitudes(in.bias), magnitudes(in.dy)};
-  const Outputs got = run_host(at, in, 0), again = run_host(at, in, 0), want = run_ref(at, in), magnitude = run_ref(at, absolute);
+  const Outputs got = host_outputs(at, in, 0), again = host_outputs(at, in, 0), want = reference_outputs(at, in),
+                magnitude = reference_outputs(at, absolute);
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dweights, &Outputs::dbias}) {
     EXPECT_TRUE(within((got.*member).span(), (want.*member).span(), (magnitude.*member).span()));
     EXPECT_TRUE(same_bits((again.*member).span(), (got.*member).span()));
@@ -118,37 +117,27 @@ TEST_P(LinearHost, ReluAndNoBias) {
   const Case at = GetParam();
   const Inputs in{small_integers<float>(at.n * at.c, 5, 4), small_integers<float>(at.c * at.k, 5, 5), Array<float>(std::size_t(at.k)),
                   small_integers<float>(at.n * at.k, 5, 6)};
-  Outputs want = run_ref(at, in);
+  Outputs want = reference_outputs(at, in);
   for (int64_t i = 0; i < at.n * at.k; ++i) want.y.data()[i] = std::max(want.y.data()[i], 0.0f);
   Outputs got(at);
-  Host plain({at.c, at.k}, false, true);
-  plain.set_weights(in.weights.data(), nullptr);
-  plain.forward(at.n, in.x.data(), got.y.data());
+  run_host(Forward{{at.c, at.k}, at.n, in.x.data(), in.weights.data(), nullptr, got.y.data(), true});
   EXPECT_TRUE(same_numbers(got.y.span(), want.y.span()));
-  plain.backward_weights(at.n, in.x.data(), in.dy.data(), got.dweights.data(), nullptr);
+  run_host(BackwardWeights{{at.c, at.k}, at.n, in.x.data(), in.dy.data(), got.dweights.data(), nullptr});
   EXPECT_TRUE(same_numbers(got.dweights.span(), want.dweights.span()));
 }
 
 TEST(LinearHostUse, NaNArrives) {
-  Host host({3, 2}, false, true);
   const float x[] = {1, std::nanf(""), 1}, weights[] = {1, 1, 1, 1, 1, 1};
   float y[2];
-  host.set_weights(weights, nullptr);
-  host.forward(1, x, y);
+  run_host(Forward{{3, 2}, 1, x, weights, nullptr, y, true});
   EXPECT_TRUE(std::isnan(y[0]) && std::isnan(y[1]));
 }
 
 TEST(LinearRefusals, SayWhatAndWhy) {
   float values[4] = {};
-  EXPECT_EQ(refusal([] { Host({0, 3}, true, false); }), "linear: c=0 and k=3 must be positive and below 2^31");
-  Host host({2, 2}, true, false);
-  EXPECT_EQ(refusal([&] { host.forward(1, values, values); }), "linear: forward() before set_weights()");
-  EXPECT_EQ(refusal([&] { host.backward_input(1, values, values); }), "linear: backward_input() before set_weights()");
-  EXPECT_EQ(refusal([&] { host.set_weights(nullptr, values); }), "linear: set_weights() was given a null weights");
-  EXPECT_EQ(refusal([&] { host.backward_weights(1, values, values, values, nullptr); }),
-            "linear: backward_weights() was given a null dbias");
-  host.set_weights(values, values);
-  EXPECT_EQ(refusal([&] { host.forward(-2, values, values); }), "linear: batch size -2 must be positive");
+  EXPECT_EQ(refusal([&] { run_host(Forward{{0, 3}, 1, values, values, values, values}); }),
+            "linear: c=0 and k=3 must be positive and below 2^31");
+  EXPECT_EQ(refusal([&] { run_host(Forward{{2, 2}, -2, values, values, values, values}); }), "linear: batch size -2 must be positive");
 }
 
 }  // namespace

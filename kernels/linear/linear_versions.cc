@@ -9,7 +9,7 @@ namespace {
 std::string check(const Problem& problem, int64_t n, std::initializer_list<device::Named> arrays) {
   if (std::string reason = device::objection_of([&] { problem.validate(); }); !reason.empty()) return reason;
   if (n < 1) return fmt::format("batch size {} must be positive", n);
-  // Factor 4096: room for what a split product and the bias gradient keep in the workspace.
+  // The factor 4096 leaves room for the element size and for the workspace of a split product and the bias gradient.
   if (product({4096, n, problem.c}) < 0 || product({4096, n, problem.k}) < 0)
     return fmt::format("n={} c={} k={}: the bytes of an array exceed 64 bits", n, problem.c, problem.k);
   return device::why_not_floats(arrays);
@@ -29,7 +29,7 @@ std::string tiled(const Arguments& a) {
              : "";
 }
 
-// The bias gradient's columns.
+// Scratch memory for the bias gradient's column sums.
 int64_t bias_bytes(const Forward&) { return 0; }
 int64_t bias_bytes(const BackwardInput&) { return 0; }
 int64_t bias_bytes(const BackwardWeights& a) { return a.dbias ? device::column_sums_bytes(a.n, a.problem.k) : 0; }
@@ -44,7 +44,7 @@ const device::Version<Arguments> kVersions[] = {{1, "direct", direct, bias_bytes
                                                 {3, "async_copies", tiled, parts, launch<3>},
                                                 {4, "3xtf32", tiled, parts, launch<4>},
                                                 {5, "tf32", tiled, parts, launch<5>}};
-// By cuDNN, as a convolution of 1x1 images with a 1x1 filter.
+// cuDNN runs the layer as a convolution of 1x1 images with a 1x1 filter.
 template <class Arguments>
 device::ConvolutionShape shape(const Arguments& a) {
   return {.n = a.n, .h = 1, .w = 1, .c = a.problem.c, .k = a.problem.k, .r = 1, .s = 1, .stride = 1, .pad = 0};
@@ -59,7 +59,7 @@ device::CudnnConvolution by_cudnn(const BackwardWeights& a) {
   return {device::CudnnConvolution::Direction::filter_gradient, shape(a), a.x, a.dy, a.dweights, nullptr, a.dbias};
 }
 
-// Derived, not measured: of the versions with float32 products, async_copies is the only one that loads while it multiplies.
+// Chosen by reasoning, not measured: async_copies is the only float32 version that overlaps loads with arithmetic.
 constexpr device::Preferred kPreferred{{"async_copies", "direct"}};
 
 }  // namespace
@@ -73,5 +73,7 @@ device::Versions<BackwardInput> backward_input_versions() {
 device::Versions<BackwardWeights> backward_weights_versions() {
   return {"linear_backward_weights", kVersions<BackwardWeights>, kPreferred, device::cudnn_version<BackwardWeights, direct, by_cudnn>()};
 }
+
+const device::Registered kRegistered(forward_versions(), backward_input_versions(), backward_weights_versions());
 
 }  // namespace skewbench::linear

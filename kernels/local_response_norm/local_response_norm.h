@@ -26,51 +26,34 @@ struct Problem {
 /// Throws unless extents are positive and size is odd and positive.
 void check(const Problem& problem);
 
-/// x, y, scale [n, h, w, c]; scale is kept for the backward pass. y must not overlap x. T is float or double.
+/// The host computes scale^-0.75 with square roots and other powers with powf. CUDA versions sum in float, in a fixed order.
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, T* y, T* scale);
-
-/// dx = dy * scale^-beta - 2 beta * a * x * sum over the window of (dy * y / scale), a = alpha / size or alpha / size^2.
-/// x, y, scale are those of the forward pass. dx must not overlap the others.
-template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* y, const T* scale, const T* dy, T* dx);
-
-/// Production: vectorised over the row; scale^-0.75 by square roots, any other beta by powf.
-void forward_host(const Problem& problem, int64_t n, const float* x, float* y, float* scale);
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* y, const float* scale, const float* dy, float* dx);
-
-// On the device. All pointers are device memory. Sums are taken in float, in a fixed order.
-
-struct Forward {
+struct BasicForward {
   Problem problem;
   int64_t n;
-  const float* x;  ///< [n, h, w, c]
-  float* y;        ///< as x, which it must not overlap
-  float* scale;    ///< as x, kept for the backward pass
+  const T* x;  ///< [n, h, w, c]
+  T* y;        ///< same shape; must not overlap x
+  T* scale;    ///< same shape; saved for the backward pass
   int64_t size() const { return n * problem.h * problem.w * problem.c; }
   int64_t bytes_read() const { return 4 * size(); }
   int64_t bytes_written() const { return 8 * size(); }
-  double flops() const { return 0; }  ///< by the suite's convention: convolutions and linear layers only
 };
+SKEWBENCH_OPERATION(Forward, forward_versions);
 
-struct Backward {
+/// dx = dy * scale^-beta - 2 beta * a * x * sum over the window of (dy * y / scale), with a = alpha / size or alpha / size^2.
+template <class T>
+struct BasicBackward {
   Problem problem;
   int64_t n;
-  const float* x;  ///< x, y, scale: the forward pass's
-  const float* y;
-  const float* scale;
-  const float* dy;
-  float* dx;  ///< must not overlap the others
+  const T* x;  ///< x, y and scale come from the forward pass
+  const T* y;
+  const T* scale;
+  const T* dy;
+  T* dx;  ///< must not overlap the others
   int64_t size() const { return n * problem.h * problem.w * problem.c; }
   int64_t bytes_read() const { return 16 * size(); }
   int64_t bytes_written() const { return 4 * size(); }
-  double flops() const { return 0; }
 };
-
-device::Versions<Forward> forward_versions();
-device::Versions<Backward> backward_versions();
-
-SKEWBENCH_LAUNCHERS(launch, Forward);
-SKEWBENCH_LAUNCHERS(launch, Backward);
+SKEWBENCH_OPERATION(Backward, backward_versions);
 
 }  // namespace skewbench::local_response_norm

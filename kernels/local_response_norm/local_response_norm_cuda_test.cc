@@ -81,13 +81,13 @@ bool run(const device::Version<Backward>& version, const Problem& p, const Float
 
 Result reference(const Problem& p, const Floats& x) {
   Result r{Floats(x.size()), Floats(x.size())};
-  forward_ref(p, kBatch, x.data(), r.y.data(), r.scale.data());
+  run_ref(Forward{p, kBatch, x.data(), r.y.data(), r.scale.data()});
   return r;
 }
 
 Floats reference(const Problem& p, const Floats& x, const Result& forward, const Floats& dy) {
   Floats dx(x.size());
-  backward_ref(p, kBatch, x.data(), forward.y.data(), forward.scale.data(), dy.data(), dx.data());
+  run_ref(Backward{p, kBatch, x.data(), forward.y.data(), forward.scale.data(), dy.data(), dx.data()});
   return dx;
 }
 
@@ -160,12 +160,12 @@ TEST(ResponseNormCuda, Refusals) {
             "norm v1 output_per_thread: local response norm over 2: the size must be odd and positive");
   EXPECT_EQ(refused(0, {2, 2, 4, 3}, 0, a.data()), "norm v1 output_per_thread: batch size 0: it must be positive");
   EXPECT_EQ(refused(0, {2, 1 << 20, 16, 3}, 1, a.data()),
-            "norm v1 output_per_thread: rows of 1048576 x 16 floats: there may be 8388480 in a row");
+            "norm v1 output_per_thread: rows of 1048576 x 16 floats: the limit is 8388480 per row");
   EXPECT_EQ(refused(0, {2, 2, 4, 3}, int64_t{1} << 30, a.data()),
             "norm v1 output_per_thread: 1073741824 images of 2 rows of 8 floats: too many for a grid");
   EXPECT_EQ(refused(0, {2, 2, 4, (1 << 21) + 1}, 1, a.data()), "norm v1 output_per_thread: a window of 2097153: it may be at most 1048576");
   EXPECT_EQ(refused(1, {2, 2, 6, 3}, 1, a.data()), "norm v2 four_channels: 6 channels are not a multiple of 4");
-  EXPECT_EQ(refused(1, {2, 2, 4, 7}, 1, a.data()), "norm v2 four_channels: a window of 7 channels: it takes 3 and 5");
+  EXPECT_EQ(refused(1, {2, 2, 4, 7}, 1, a.data()), "norm v2 four_channels: a window of 7 channels: this version supports 3 and 5");
   EXPECT_NE(refused(1, {2, 2, 4, 3}, 1, a.data() + 1).find("is not a multiple of 16"), std::string::npos);
 }
 

@@ -69,19 +69,19 @@ void with_power(float beta, Body body) {
 
 }  // namespace
 
-void forward_host(const Problem& problem, int64_t n, const float* x, float* y, float* scale) {
-  check(problem);
-  const int64_t sample = problem.h * problem.w * problem.c;
-  const float alpha = alpha_per_element(problem);
-  WindowSums window_sums(problem);
+void run_host(const Forward& a) {
+  check(a.problem);
+  const int64_t sample = a.problem.h * a.problem.w * a.problem.c;
+  const float alpha = alpha_per_element(a.problem);
+  WindowSums window_sums(a.problem);
   AlignedVector<float> squares(static_cast<std::size_t>(sample));
-  for (int64_t i = 0; i < n; ++i) {
-    const float* const from = x + i * sample;
-    float *const to = y + i * sample, *const s = scale + i * sample;
+  for (int64_t i = 0; i < a.n; ++i) {
+    const float* const from = a.x + i * sample;
+    float *const to = a.y + i * sample, *const s = a.scale + i * sample;
 #pragma omp simd
     for (int64_t e = 0; e < sample; ++e) squares[static_cast<std::size_t>(e)] = from[e] * from[e];
     window_sums(squares.data(), s);
-    with_power(problem.beta, [=](auto power) {
+    with_power(a.problem.beta, [=](auto power) {
 #pragma omp simd
       for (int64_t e = 0; e < sample; ++e) {
         s[e] = std::fma(alpha, s[e], 1.0f);
@@ -91,18 +91,22 @@ void forward_host(const Problem& problem, int64_t n, const float* x, float* y, f
   }
 }
 
-void backward_host(const Problem& problem, int64_t n, const float* x, const float* y, const float* scale, const float* dy, float* dx) {
+void run_host(const Backward& a) {
+  const Problem& problem = a.problem;
+  const float* x = a.x;
+  const float* scale = a.scale;
+  const float* dy = a.dy;
   check(problem);
   const int64_t sample = problem.h * problem.w * problem.c;
   const float factor = 2 * problem.beta * alpha_per_element(problem);
   WindowSums window_sums(problem);
   AlignedVector<float> ratios(static_cast<std::size_t>(sample));
-  for (int64_t i = 0; i < n; ++i) {
+  for (int64_t i = 0; i < a.n; ++i) {
     const int64_t begin = i * sample;
     float* const ratio = ratios.data();
-    float* const to = dx + begin;
+    float* const to = a.dx + begin;
 #pragma omp simd
-    for (int64_t e = 0; e < sample; ++e) ratio[e] = dy[begin + e] * y[begin + e] / scale[begin + e];
+    for (int64_t e = 0; e < sample; ++e) ratio[e] = dy[begin + e] * a.y[begin + e] / scale[begin + e];
     window_sums(ratio, to);
     with_power(problem.beta, [=](auto power) {
 #pragma omp simd

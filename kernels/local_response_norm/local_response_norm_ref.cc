@@ -36,7 +36,8 @@ double alpha_per_element(const Problem& problem) {
 }  // namespace
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n, const T* x, T* y, T* scale) {
+void run_ref(const BasicForward<T>& a) {
+  const auto [problem, n, x, y, scale] = a;
   check(problem);
   const int64_t sample = problem.h * problem.w * problem.c;
   for (int64_t i = 0; i < n; ++i)
@@ -53,24 +54,22 @@ void forward_ref(const Problem& problem, int64_t n, const T* x, T* y, T* scale) 
 }
 
 template <class T>
-void backward_ref(const Problem& problem, int64_t n, const T* x, const T* y, const T* scale, const T* dy, T* dx) {
-  check(problem);
-  const int64_t sample = problem.h * problem.w * problem.c;
-  const double beta = problem.beta, factor = 2 * beta * alpha_per_element(problem);
-  for (int64_t i = 0; i < n; ++i)
-    for (int64_t h = 0; h < problem.h; ++h)
-      for (int64_t w = 0; w < problem.w; ++w)
-        for (int64_t c = 0; c < problem.c; ++c) {
-          const int64_t begin = i * sample, at = begin + (h * problem.w + w) * problem.c + c;
-          const double sum =
-              window_sum(problem, h, w, c, [&](int64_t e) { return static_cast<double>(dy[begin + e]) * y[begin + e] / scale[begin + e]; });
-          dx[at] = static_cast<T>(dy[at] * std::pow(static_cast<double>(scale[at]), -beta) - factor * x[at] * sum);
+void run_ref(const BasicBackward<T>& a) {
+  check(a.problem);
+  const int64_t sample = a.problem.h * a.problem.w * a.problem.c;
+  const double beta = a.problem.beta, factor = 2 * beta * alpha_per_element(a.problem);
+  for (int64_t i = 0; i < a.n; ++i)
+    for (int64_t h = 0; h < a.problem.h; ++h)
+      for (int64_t w = 0; w < a.problem.w; ++w)
+        for (int64_t c = 0; c < a.problem.c; ++c) {
+          const int64_t begin = i * sample, at = begin + (h * a.problem.w + w) * a.problem.c + c;
+          const double sum = window_sum(
+              a.problem, h, w, c, [&](int64_t e) { return static_cast<double>(a.dy[begin + e]) * a.y[begin + e] / a.scale[begin + e]; });
+          a.dx[at] = static_cast<T>(a.dy[at] * std::pow(static_cast<double>(a.scale[at]), -beta) - factor * a.x[at] * sum);
         }
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, float*, float*);
-template void forward_ref(const Problem&, int64_t, const double*, double*, double*);
-template void backward_ref(const Problem&, int64_t, const float*, const float*, const float*, const float*, float*);
-template void backward_ref(const Problem&, int64_t, const double*, const double*, const double*, const double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackward);
 
 }  // namespace skewbench::local_response_norm

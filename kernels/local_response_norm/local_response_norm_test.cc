@@ -14,7 +14,7 @@ TEST(LocalResponseNorm, HandComputedAcrossChannels) {
   const Problem problem{.h = 1, .w = 1, .c = 3, .size = 3, .alpha = 3, .beta = 1, .form = Form::across_channels};
   const double x[] = {1, 2, 3};
   double y[3], scale[3];
-  forward_ref(problem, 1, x, y, scale);
+  run_ref(BasicForward<double>{problem, 1, x, y, scale});
   const double want_scale[] = {6, 15, 14}, want[] = {1.0 / 6, 2.0 / 15, 3.0 / 14};
   EXPECT_TRUE(compare(scale, want_scale, 0, 0).ok);
   EXPECT_TRUE(compare(y, want, 1e-16, 1e-15).ok);
@@ -25,7 +25,7 @@ TEST(LocalResponseNorm, HandComputedWithinAChannel) {
   const Problem problem{.h = 1, .w = 3, .c = 2, .size = 3, .alpha = 9, .beta = 1, .form = Form::within_channel};
   const double x[] = {1, 10, 2, 20, 3, 30};
   double y[6], scale[6];
-  forward_ref(problem, 1, x, y, scale);
+  run_ref(BasicForward<double>{problem, 1, x, y, scale});
   const double want_scale[] = {6, 501, 15, 1401, 14, 1301};
   EXPECT_TRUE(compare(scale, want_scale, 0, 0).ok);
   EXPECT_NEAR(y[3], 20.0 / 1401, 1e-16);
@@ -38,11 +38,11 @@ TEST(LocalResponseNorm, GradientsAreCentralDifferences) {
     const auto dy = normals<double>(120, 2);
     AlignedVector<double> y(120), scale(120), dx(120);
     const auto loss = [&] {
-      forward_ref(problem, 2, x.data(), y.data(), scale.data());
+      run_ref(BasicForward<double>{problem, 2, x.data(), y.data(), scale.data()});
       return test_arrays::dot(y, dy);
     };
     loss();
-    backward_ref(problem, 2, x.data(), y.data(), scale.data(), dy.data(), dx.data());
+    run_ref(BasicBackward<double>{problem, 2, x.data(), y.data(), scale.data(), dy.data(), dx.data()});
     EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
   }
 }
@@ -56,10 +56,10 @@ void expect_host_matches(const Problem& problem, int64_t n) {
   const AlignedVector<double> x_double(x.begin(), x.end()), dy_double(dy.begin(), dy.end());
   Guarded<float> y(size), scale(size), dx(size);
   AlignedVector<double> want_y(x.size()), want_scale(x.size()), want_dx(x.size());
-  forward_host(problem, n, x.data(), y.data(), scale.data());
-  backward_host(problem, n, x.data(), y.data(), scale.data(), dy.data(), dx.data());
-  forward_ref(problem, n, x_double.data(), want_y.data(), want_scale.data());
-  backward_ref(problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(), want_dx.data());
+  run_host(Forward{problem, n, x.data(), y.data(), scale.data()});
+  run_host(Backward{problem, n, x.data(), y.data(), scale.data(), dy.data(), dx.data()});
+  run_ref(BasicForward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data()});
+  run_ref(BasicBackward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(), want_dx.data()});
   // A sum of size^2 positive terms, a power, a product: a relative error of a few roundings each; the gradient
   // subtracts two terms of that size (|x| < 15, and each ratio of the window is below 15 / scale).
   const double relative = (static_cast<double>(problem.size * problem.size) + 12) * 0x1p-24;

@@ -15,7 +15,7 @@ std::string any(const Arguments& a) {
   if (a.n < 1) return fmt::format("batch size {}: it must be positive", a.n);
   if (problem.size > kLargest) return fmt::format("a window of {}: it may be at most {}", problem.size, kLargest);
   const int64_t row = product({problem.w, problem.c}), rows = product({a.n, problem.h});
-  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: there may be {} in a row", problem.w, problem.c, kMostInRow);
+  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: the limit is {} per row", problem.w, problem.c, kMostInRow);
   if (rows < 0 || rows > device::kMostBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", a.n, problem.h, row);
   return "";
@@ -27,7 +27,7 @@ std::string quads(const Arguments& a, std::initializer_list<const void*> arrays)
   const auto& problem = a.problem;
   if (problem.c % 4 != 0) return fmt::format("{} channels are not a multiple of 4", problem.c);
   if (problem.form == Form::across_channels && problem.size != 3 && problem.size != 5)
-    return fmt::format("a window of {} channels: it takes 3 and 5", problem.size);
+    return fmt::format("a window of {} channels: this version supports 3 and 5", problem.size);
   return device::why_not_aligned(arrays);
 }
 std::string quads(const Forward& a) { return quads(a, {a.x, a.y, a.scale}); }
@@ -42,5 +42,7 @@ constexpr device::Preferred kPreferred{{"four_channels", "output_per_thread"}};
 
 device::Versions<Forward> forward_versions() { return {"local_response_norm_forward", kVersions<Forward>, kPreferred}; }
 device::Versions<Backward> backward_versions() { return {"local_response_norm_backward", kVersions<Backward>, kPreferred}; }
+
+const device::Registered kRegistered(forward_versions(), backward_versions());
 
 }  // namespace skewbench::local_response_norm

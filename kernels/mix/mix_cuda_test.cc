@@ -50,7 +50,7 @@ class MixCuda {
     const Mix<T> arguments{of_device_, at_.count, out->data(), at_.out_stride};
     if (!version.why_not(arguments).empty()) return false;
     auto want = out->download();  // what lies between the strides stays
-    mix_ref<T>(of_reference_, at_.count, want.data(), at_.out_stride);
+    run_ref(Mix<T>{of_reference_, at_.count, want.data(), at_.out_stride});
     run_version(version, "mix", arguments);
     EXPECT_TRUE(same_bytes<T>(out->download(), want));
     EXPECT_TRUE(fresh.intact());

@@ -96,13 +96,13 @@ void mix_host(std::span<const Sum<T>> sums, int64_t count, int64_t out_stride) {
 }
 
 template <class T>
-void mix_host(std::span<const Input<T>> inputs, int64_t count, T* out, int64_t out_stride) {
-  const Sum<T> sum{inputs, out};
-  mix_host<T>({&sum, 1}, count, out_stride);
+void run_host(const Mix<T>& a) {
+  const Sum<T> sum{a.inputs, a.out};
+  mix_host<T>({&sum, 1}, a.count, a.out_stride);
 }
 
-template void mix_host(std::span<const Input<float>>, int64_t, float*, int64_t);
-template void mix_host(std::span<const Input<double>>, int64_t, double*, int64_t);
+template void run_host(const Mix<float>&);
+template void run_host(const Mix<double>&);
 template void mix_host(std::span<const Sum<float>>, int64_t, int64_t);
 template void mix_host(std::span<const Sum<double>>, int64_t, int64_t);
 

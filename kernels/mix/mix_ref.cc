@@ -14,7 +14,8 @@ void check(std::span<const Input<T>> inputs, int64_t count, int64_t out_stride) 
 }
 
 template <class T>
-void mix_ref(std::span<const Input<T>> inputs, int64_t count, T* out, int64_t out_stride) {
+void run_ref(const Mix<T>& a) {
+  const auto [inputs, count, out, out_stride] = a;
   check(inputs, count, out_stride);
   for (int64_t i = 0; i < count; ++i) {
     T sum = inputs[0].weight * inputs[0].data[i * inputs[0].stride];
@@ -25,7 +26,6 @@ void mix_ref(std::span<const Input<T>> inputs, int64_t count, T* out, int64_t ou
 
 template void check(std::span<const Input<float>>, int64_t, int64_t);
 template void check(std::span<const Input<double>>, int64_t, int64_t);
-template void mix_ref(std::span<const Input<float>>, int64_t, float*, int64_t);
-template void mix_ref(std::span<const Input<double>>, int64_t, double*, int64_t);
+SKEWBENCH_INSTANTIATE_REFERENCE(Mix);
 
 }  // namespace skewbench::mix

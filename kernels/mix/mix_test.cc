@@ -26,7 +26,7 @@ TEST(Mix, HandComputed) {
   const double a[] = {1, 2, 3}, b[] = {10, 20, 30}, c[] = {0.5, 0.25, 0};
   const Input<double> inputs[] = {{a, 1, 2}, {b, 1, -1}, {c, 1, 4}};
   double out[3];
-  mix_ref<double>(inputs, 3, out, 1);
+  run_ref(Mix<double>{inputs, 3, out, 1});
   EXPECT_EQ(out[0], -6);
   EXPECT_EQ(out[1], -15);
   EXPECT_EQ(out[2], -24);
@@ -39,11 +39,11 @@ TEST(Mix, KeepsTheStatedOrderAndFusesTheMultiplication) {
   // 1 + 2^-12 squared needs 25 bits: the product is exact only inside an fma.
   const float x = 1.0f + 0x1p-12f, minus = -(1.0f + 0x1p-11f);
   const std::vector<Input<float>> fused = {{&minus, 1, 1}, {&x, 1, x}};
-  for (auto* version : {&mix_ref<float>, &mix_host<float>}) {
+  for (auto* version : {&run_ref<float>, &run_host<float>}) {
     float out = 0;
-    version(inputs, 1, &out, 1);
+    version({inputs, 1, &out, 1});
     EXPECT_EQ(out, 1);
-    version(fused, 1, &out, 1);
+    version({fused, 1, &out, 1});
     EXPECT_EQ(out, 0x1p-24f);
   }
 }
@@ -63,8 +63,8 @@ void expect_equal_bits(int64_t count, const std::vector<int64_t>& strides, int64
   for (std::size_t i = 0; i <= size; ++i) {  // what lies between the strides, and behind the end, must stay
     if (i % static_cast<std::size_t>(out_stride) != 0 || i == size) want[i] = got[i] = guard;
   }
-  mix_ref<T>(inputs, count, want.data(), out_stride);
-  mix_host<T>(inputs, count, got.data(), out_stride);
+  run_ref(Mix<T>{inputs, count, want.data(), out_stride});
+  run_host(Mix<T>{inputs, count, got.data(), out_stride});
   const Comparison comparison = compare_bits(got, want);
   EXPECT_TRUE(comparison.ok) << comparison.summary << " count " << count << " inputs " << strides.size();
   EXPECT_EQ(got[size], guard);
@@ -93,8 +93,8 @@ TEST(Mix, TheOutputMayBeAnyInput) {
     for (uint32_t k = 0; k < 3; ++k) data.push_back(draw<float>(count, k));
     for (auto& values : data) inputs.push_back({values.data(), 1, 1.0f / 3});
     std::vector<float> want(static_cast<std::size_t>(count));
-    mix_ref<float>(inputs, count, want.data(), 1);
-    mix_host<float>(inputs, count, data[target].data(), 1);
+    run_ref(Mix<float>{inputs, count, want.data(), 1});
+    run_host(Mix<float>{inputs, count, data[target].data(), 1});
     EXPECT_TRUE(compare_bits(data[target], want).ok) << "target " << target;
   }
 }
@@ -111,7 +111,7 @@ TEST(Mix, SumsFormedTogetherEqualThoseFormedAlone) {
       std::vector<Input<float>> inputs;
       for (std::size_t k = 0; k <= i; ++k)
         inputs.push_back({data[(i + k) % 5].data(), 1 + static_cast<int64_t>(k % 2), 0.1f * static_cast<float>(i + k + 1)});
-      mix_ref<float>(inputs, count, want[i].data(), out_stride);
+      run_ref(Mix<float>{inputs, count, want[i].data(), out_stride});
       sums.add(inputs, got[i].data());
     }
     sums.form();
@@ -131,7 +131,7 @@ TEST(Mix, ManySumsFormedTogetherEqualTheReference) {
     const auto inputs = [&](double* out) {
       return std::vector<Input<double>>{{a.data(), 1, 0.1 * static_cast<double>(i)}, {out, 1, 0.3}, {b.data(), 1, 0.7}};
     };
-    mix_ref<double>(inputs(want.data() + at), kCount, want.data() + at, 1);
+    run_ref(Mix<double>{inputs(want.data() + at), kCount, want.data() + at, 1});
     sums.add(inputs(got.data() + at), got.data() + at);
   }
   sums.form();
@@ -141,11 +141,11 @@ TEST(Mix, ManySumsFormedTogetherEqualTheReference) {
 TEST(Mix, RefusesWhatMakesNoSense) {
   float x = 1;
   const Input<float> input{&x, 1, 1}, flat{&x, 0, 1};
-  for (auto* version : {&mix_ref<float>, &mix_host<float>}) {
-    EXPECT_THROW(version({}, 1, &x, 1), Error);
-    EXPECT_THROW(version({&input, 1}, -1, &x, 1), Error);
-    EXPECT_THROW(version({&input, 1}, 1, &x, 0), Error);
-    EXPECT_THROW(version({&flat, 1}, 1, &x, 1), Error);
+  for (auto* version : {&run_ref<float>, &run_host<float>}) {
+    EXPECT_THROW(version({{}, 1, &x, 1}), Error);
+    EXPECT_THROW(version({{&input, 1}, -1, &x, 1}), Error);
+    EXPECT_THROW(version({{&input, 1}, 1, &x, 0}), Error);
+    EXPECT_THROW(version({{&flat, 1}, 1, &x, 1}), Error);
   }
 }
 

@@ -26,7 +26,7 @@ std::string aligned(const Mix<T>& a) {
   return why_not_whole(a.out, a.out_stride);
 }
 
-// The sum so far, between launches. It is not out: that may be an input of a later launch.
+// Scratch memory for the partial sum between launches. `out` cannot hold it, because it may be an input of a later launch.
 template <class T>
 int64_t sum_so_far(const Mix<T>& a) {
   return std::ssize(a.inputs) > kInputsPerLaunch ? static_cast<int64_t>(sizeof(T)) * a.count : 0;
@@ -45,13 +45,14 @@ device::Versions<Mix<T>> mix_versions() {
 
 template <class T>
 void mix(Memory memory, std::span<const Input<T>> inputs, int64_t count, T* out, int64_t out_stride) {
-  if (count == 0) return;
-  device::run(memory, mix_versions<T>(), {inputs, count, out, out_stride}, [&] { mix_host<T>(inputs, count, out, out_stride); });
+  if (count != 0) device::run(memory, Mix<T>{inputs, count, out, out_stride});
 }
 
 template device::Versions<Mix<float>> mix_versions();
 template device::Versions<Mix<double>> mix_versions();
 template void mix(Memory, std::span<const Input<float>>, int64_t, float*, int64_t);
 template void mix(Memory, std::span<const Input<double>>, int64_t, double*, int64_t);
+
+const device::Registered kRegistered(mix_versions<float>());
 
 }  // namespace skewbench::mix

@@ -81,8 +81,8 @@ Result reference(const Case& at, const Floats& x, const Floats& dy) {
   const auto& [n, problem] = at;
   Result r{Floats(static_cast<std::size_t>(problem.y_size(n))), Floats(x.size()),
            Bytes(static_cast<std::size_t>(problem.workspace_bytes(n)))};
-  forward_ref(problem, n, x.data(), r.y.data(), r.winners.data());
-  backward_ref(problem, n, dy.data(), r.winners.data(), r.dx.data());
+  run_ref(Forward{problem, n, x.data(), r.y.data(), r.winners.data()});
+  run_ref(Backward{problem, n, dy.data(), r.winners.data(), r.dx.data()});
   return r;
 }
 
@@ -241,12 +241,12 @@ TEST(PoolingCuda, Refusals) {
   EXPECT_EQ(forward(0, {Kind::max, 3, 3, 1, 2, 0, 0, false}, 1, a.data()),
             "pooling v1 output_per_thread: pooling: window=2 and stride=0 must be positive");
   EXPECT_EQ(forward(0, {Kind::max, 4, 1 << 20, 16, 2, 2, 0, false}, 1, a.data()),
-            "pooling v1 output_per_thread: rows of 1048576 x 16 floats: there may be 8388480 in a row");
+            "pooling v1 output_per_thread: rows of 1048576 x 16 floats: the limit is 8388480 per row");
   EXPECT_EQ(forward(0, good, int64_t{1} << 29, a.data()),
             "pooling v1 output_per_thread: 536870912 images of 4 rows of 16 floats: too many for a grid");
   EXPECT_EQ(forward(1, {Kind::max, 4, 4, 3, 2, 2, 0, false}, 1, a.data()), "pooling v2 four_channels: 3 channels are not a multiple of 4");
   EXPECT_NE(forward(1, good, 1, a.data() + 1).find("is not a multiple of 16, which 16-byte accesses need"), std::string::npos);
-  EXPECT_EQ(forward(2, good, 1, a.data()), "pooling v3 pixels_over_warps: it takes the global average only");
+  EXPECT_EQ(forward(2, good, 1, a.data()), "pooling v3 pixels_over_warps: this version supports only the global average");
   EXPECT_EQ(
       refusal([&] { device::launch(backward_versions()[0], "pooling", Backward{good, 1, a.data(), nullptr, a.data()}, nullptr, nullptr); }),
       "pooling v1 output_per_thread: the gradient of a maximum needs the forward pass's workspace");

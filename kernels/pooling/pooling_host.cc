@@ -159,13 +159,17 @@ SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent
 
 }  // namespace
 
-void forward_host(const Problem& problem, int64_t n_extent, const float* x, float* y, uint8_t* workspace) {
-  check(problem, n_extent);
-  if (halves(problem)) return forward_halving(problem, n_extent, x, y, workspace);
+void run_host(const Forward& a) {
+  const Problem& problem = a.problem;
+  const float* x = a.x;
+  float* y = a.y;
+  uint8_t* workspace = a.workspace;
+  check(problem, a.n);
+  if (halves(problem)) return forward_halving(problem, a.n, x, y, workspace);
   const int64_t c = problem.c;
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, problem.q(), problem.w);
   if (problem.kind != Kind::max) workspace = nullptr;
-  for (int64_t n = 0; n < n_extent; ++n, x += problem.x_size(1))
+  for (int64_t n = 0; n < a.n; ++n, x += problem.x_size(1))
     for (const Taps& row : rows)
       for (const Taps& column : columns) {
         auto one_window = [&]<int kWindow>(std::integral_constant<int, kWindow>) {
@@ -184,10 +188,14 @@ void forward_host(const Problem& problem, int64_t n_extent, const float* x, floa
       }
 }
 
-void backward_host(const Problem& problem, int64_t n_extent, const float* dy, const uint8_t* workspace, float* dx) {
-  check(problem, n_extent);
+void run_host(const Backward& a) {
+  const Problem& problem = a.problem;
+  const float* dy = a.dy;
+  const uint8_t* workspace = a.workspace;
+  float* dx = a.dx;
+  check(problem, a.n);
   REQUIRE(workspace || problem.kind != Kind::max, "pooling: the gradient of a maximum needs the forward pass's workspace");
-  if (halves(problem)) return backward_halving(problem, n_extent, dy, workspace, dx);
+  if (halves(problem)) return backward_halving(problem, a.n, dy, workspace, dx);
   const int64_t c = problem.c, q_extent = problem.q();
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, q_extent, problem.w);
   const auto row_windows = all_windows(rows, problem.h), column_windows = all_windows(columns, problem.w);
@@ -212,7 +220,7 @@ void backward_host(const Problem& problem, int64_t n_extent, const float* dy, co
       begin.push_back(all_shares.size());
     }
 
-  for (int64_t n = 0; n < n_extent; ++n) {
+  for (int64_t n = 0; n < a.n; ++n) {
     for (std::size_t pixel = 0; pixel + 1 < begin.size(); ++pixel, dx += c) {
       const std::span<const Share> shares(all_shares.data() + begin[pixel], begin[pixel + 1] - begin[pixel]);
       lanes::for_each_block(c, [&](int64_t first, auto width) {

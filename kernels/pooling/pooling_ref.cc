@@ -48,7 +48,8 @@ void Problem::validate() const {
 }
 
 template <class T>
-void forward_ref(const Problem& problem, int64_t n_extent, const T* x, T* y, uint8_t* workspace) {
+void run_ref(const BasicForward<T>& a) {
+  const auto [problem, n_extent, x, y, workspace] = a;
   check(problem, n_extent);
   const auto& [kind, h, w, c, window, stride, pad, ceil] = problem;
   int64_t out = 0;
@@ -78,12 +79,13 @@ void forward_ref(const Problem& problem, int64_t n_extent, const T* x, T* y, uin
 }
 
 template <class T>
-void backward_ref(const Problem& problem, int64_t n_extent, const T* dy, const uint8_t* workspace, T* dx) {
-  check(problem, n_extent);
+void run_ref(const BasicBackward<T>& a) {
+  const Problem& problem = a.problem;
+  check(problem, a.n);
   const auto& [kind, h, w, c, window, stride, pad, ceil] = problem;
-  std::vector<double> sum(static_cast<std::size_t>(problem.x_size(n_extent)), 0.0);
+  std::vector<double> sum(static_cast<std::size_t>(problem.x_size(a.n)), 0.0);
   int64_t out = 0;
-  for (int64_t n = 0; n < n_extent; ++n)
+  for (int64_t n = 0; n < a.n; ++n)
     for (int64_t p = 0; p < problem.p(); ++p)
       for (int64_t q = 0; q < problem.q(); ++q)
         for (int64_t ic = 0; ic < c; ++ic, ++out) {
@@ -92,19 +94,17 @@ void backward_ref(const Problem& problem, int64_t n_extent, const T* dy, const u
             sum[static_cast<std::size_t>(((n * problem.h + row) * problem.w + column) * problem.c + ic)] += value;
           };
           if (kind == Kind::max) {
-            add(rows.start + workspace[out] / window, columns.start + workspace[out] % window, double(dy[out]));
+            add(rows.start + a.workspace[out] / window, columns.start + a.workspace[out] % window, double(a.dy[out]));
             continue;
           }
-          const double share = double(dy[out]) / double((rows.end - rows.begin) * (columns.end - columns.begin));
+          const double share = double(a.dy[out]) / double((rows.end - rows.begin) * (columns.end - columns.begin));
           for (int64_t row = rows.begin; row < rows.end; ++row)
             for (int64_t column = columns.begin; column < columns.end; ++column) add(row, column, share);
         }
-  std::transform(sum.begin(), sum.end(), dx, [](double value) { return T(value); });
+  std::transform(sum.begin(), sum.end(), a.dx, [](double value) { return T(value); });
 }
 
-template void forward_ref(const Problem&, int64_t, const float*, float*, uint8_t*);
-template void forward_ref(const Problem&, int64_t, const double*, double*, uint8_t*);
-template void backward_ref(const Problem&, int64_t, const float*, const uint8_t*, float*);
-template void backward_ref(const Problem&, int64_t, const double*, const uint8_t*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicForward);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicBackward);
 
 }  // namespace skewbench::pooling

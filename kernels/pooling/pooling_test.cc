@@ -39,25 +39,25 @@ TEST(PoolingRef, HandComputed) {
   float y[4], dx[9];
   uint8_t winner[4];
   const Problem max{kMax, 3, 3, 1, 2, 2, 0, true};
-  forward_ref(max, 1, x, y, winner);
+  run_ref(Forward{max, 1, x, y, winner});
   const float want_max[] = {5, 6, 8, 9}, dy[] = {1, 2, 3, 4}, want_dx[] = {0, 0, 0, 0, 1, 2, 0, 3, 4};
   EXPECT_TRUE(same_bits(y, want_max));
   EXPECT_EQ((std::vector<uint8_t>(winner, winner + 4)), (std::vector<uint8_t>{3, 2, 1, 0}));
-  backward_ref(max, 1, dy, winner, dx);
+  run_ref(Backward{max, 1, dy, winner, dx});
   EXPECT_TRUE(same_bits(dx, want_dx));
 
   const Problem average{kAverage, 3, 3, 1, 2, 2, 0, true};  // the right column and the bottom row are clipped windows
-  forward_ref(average, 1, x, y, nullptr);
+  run_ref(Forward{average, 1, x, y, nullptr});
   const float want_average[] = {3, 4.5f, 7.5f, 9}, want_share[] = {0.25f, 0.25f, 1, 0.25f, 0.25f, 1, 1.5f, 1.5f, 4};
   EXPECT_TRUE(same_bits(y, want_average));
-  backward_ref(average, 1, dy, nullptr, dx);
+  run_ref(Backward{average, 1, dy, nullptr, dx});
   EXPECT_TRUE(same_bits(dx, want_share));
 
   const Problem global{kGlobal, 3, 3, 1};
-  forward_ref(global, 1, x, y, nullptr);
+  run_ref(Forward{global, 1, x, y, nullptr});
   EXPECT_EQ(y[0], 5);
   const float nine[] = {9};
-  backward_ref(global, 1, nine, nullptr, dx);
+  run_ref(Backward{global, 1, nine, nullptr, dx});
   for (float value : dx) EXPECT_EQ(value, 1);
 }
 
@@ -69,11 +69,11 @@ TEST(PoolingRef, GradientsAreCentralDifferences) {
     Array<double> y(dy.size()), dx(x.size());
     Array<uint8_t> winner(y.size());
     auto loss = [&] {
-      forward_ref(problem, 2, x.data(), y.data(), winner.data());
+      run_ref(BasicForward<double>{problem, 2, x.data(), y.data(), winner.data()});
       return test_arrays::dot(y, dy);
     };
     loss();
-    backward_ref(problem, 2, dy.data(), winner.data(), dx.data());
+    run_ref(BasicBackward<double>{problem, 2, dy.data(), winner.data(), dx.data()});
     EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
   }
 }
@@ -137,22 +137,22 @@ struct Outputs {
       : y(problem.y_size(n), shift), dx(problem.x_size(n), shift), winner(problem.workspace_bytes(n), shift) {}
 };
 
-Outputs run_host(const Case& at, const Array<float>& x, const Array<float>& dy, int64_t shift) {
+Outputs host_outputs(const Case& at, const Array<float>& x, const Array<float>& dy, int64_t shift) {
   const auto& [n, problem] = at;
   Outputs out(problem, n, shift);
   const auto x_before = x, dy_before = dy;
-  forward_host(problem, n, x.data(), out.y.data(), out.winner.data());
-  backward_host(problem, n, dy.data(), out.winner.data(), out.dx.data());
+  run_host(Forward{problem, n, x.data(), out.y.data(), out.winner.data()});
+  run_host(Backward{problem, n, dy.data(), out.winner.data(), out.dx.data()});
   EXPECT_TRUE(out.y.guards_intact() && out.dx.guards_intact() && out.winner.guards_intact());
   EXPECT_TRUE(x == x_before && dy == dy_before);
   return out;
 }
 
-Outputs run_ref(const Case& at, const Array<float>& x, const Array<float>& dy) {
+Outputs reference_outputs(const Case& at, const Array<float>& x, const Array<float>& dy) {
   const auto& [n, problem] = at;
   Outputs out(problem, n);
-  forward_ref(problem, n, x.data(), out.y.data(), out.winner.data());
-  backward_ref(problem, n, dy.data(), out.winner.data(), out.dx.data());
+  run_ref(Forward{problem, n, x.data(), out.y.data(), out.winner.data()});
+  run_ref(Backward{problem, n, dy.data(), out.winner.data(), out.dx.data()});
   return out;
 }
 
@@ -166,7 +166,7 @@ TEST_P(PoolingHost, TiesGoToTheFirst) {
   for (bool after_relu : {false, true}) {
     if (after_relu)
       for (float& value : x) value = std::max(value, 0.0f);
-    const Outputs got = run_host(GetParam(), x, dy, 1), want = run_ref(GetParam(), x, dy);
+    const Outputs got = host_outputs(GetParam(), x, dy, 1), want = reference_outputs(GetParam(), x, dy);
     EXPECT_TRUE(same_numbers(got.y.span(), want.y.span()));
     EXPECT_TRUE(same_bytes(got.winner, want.winner));
     if (problem.kind == kMax) {
@@ -178,13 +178,14 @@ TEST_P(PoolingHost, TiesGoToTheFirst) {
 TEST_P(PoolingHost, RandomNumbersAndTwiceTheSame) {
   const auto& [n, problem] = GetParam();
   const auto x = normals<float>(problem.x_size(n), 2), dy = normals<float>(problem.y_size(n), 3);
-  const Outputs got = run_host(GetParam(), x, dy, 0), again = run_host(GetParam(), x, dy, 1), want = run_ref(GetParam(), x, dy);
+  const Outputs got = host_outputs(GetParam(), x, dy, 0), again = host_outputs(GetParam(), x, dy, 1),
+                want = reference_outputs(GetParam(), x, dy);
   // The gradient goes where it went for x itself, so the magnitude of dx is that of |dy| through the same winners.
-  Outputs magnitude = run_ref(GetParam(), test_arrays::magnitudes(x), test_arrays::magnitudes(dy));
+  Outputs magnitude = reference_outputs(GetParam(), test_arrays::magnitudes(x), test_arrays::magnitudes(dy));
   if (problem.kind == kMax) {
     EXPECT_TRUE(same_bits(got.y.span(), want.y.span()));
     EXPECT_TRUE(same_bytes(got.winner, want.winner));
-    backward_ref<float>(problem, n, test_arrays::magnitudes(dy).data(), want.winner.span().data(), magnitude.dx.data());
+    run_ref(Backward{problem, n, test_arrays::magnitudes(dy).data(), want.winner.span().data(), magnitude.dx.data()});
   }
   EXPECT_TRUE(within(got.y.span(), want.y.span(), magnitude.y.span()));
   EXPECT_TRUE(within(got.dx.span(), want.dx.span(), magnitude.dx.span()));
@@ -201,8 +202,8 @@ TEST(PoolingHostUse, TheFirstNaNWins) {
   }
   Array<float> y(17), y_ref(17);
   Array<uint8_t> winner(17), winner_ref(17);
-  forward_host(problem, 1, x.data(), y.data(), winner.data());
-  forward_ref(problem, 1, x.data(), y_ref.data(), winner_ref.data());
+  run_host(Forward{problem, 1, x.data(), y.data(), winner.data()});
+  run_ref(Forward{problem, 1, x.data(), y_ref.data(), winner_ref.data()});
   for (std::size_t c = 0; c < 17; ++c) {
     EXPECT_TRUE(std::isnan(y[c]) && std::isnan(y_ref[c])) << c;
     EXPECT_EQ(winner[c], c % 9) << c;
@@ -214,22 +215,22 @@ TEST(PoolingHostUse, MinusInfinityIsAValueAndNoWorkspaceIsNeeded) {
   const Problem problem{kMax, 2, 2, 1, 2, 2, 1, false};
   const float low = -std::numeric_limits<float>::infinity(), x[] = {low, low, low, low};
   float y[4];
-  forward_host(problem, 1, x, y, nullptr);
+  run_host(Forward{problem, 1, x, y, nullptr});
   for (float value : y) EXPECT_EQ(value, low);
 }
 
 TEST(PoolingRefusals, SayWhatAndWhy) {
   float values[16] = {};
-  auto make = [&](Problem problem) { return refusal([&] { forward_host(problem, 1, values, values, nullptr); }); };
+  auto make = [&](Problem problem) { return refusal([&] { run_host(Forward{problem, 1, values, values, nullptr}); }); };
   EXPECT_EQ(make({kMax, 0, 3, 1, 2, 1, 0, false}), "pooling: extents must be positive, got h=0 w=3 c=1");
   EXPECT_EQ(make({kMax, 3, 3, 1, 2, 0, 0, false}), "pooling: window=2 and stride=0 must be positive");
   EXPECT_EQ(make({kMax, 3, 3, 1, 2, 1, 2, false}), "pooling: pad=2 must be at least 0 and below window=2");
   EXPECT_EQ(make({kAverage, 3, 2, 1, 3, 1, 0, false}), "pooling: window=3 does not fit into a 3x2 image with pad=0");
   EXPECT_EQ(make({kMax, 20, 20, 1, 16, 1, 0, false}), "pooling: window=16 of a maximum must be at most 15");
   const Problem max{kMax, 2, 2, 1, 2, 2, 0, false};
-  EXPECT_EQ(refusal([&] { backward_host(max, 1, values, nullptr, values); }),
+  EXPECT_EQ(refusal([&] { run_host(Backward{max, 1, values, nullptr, values}); }),
             "pooling: the gradient of a maximum needs the forward pass's workspace");
-  EXPECT_EQ(refusal([&] { forward_ref(max, 0, values, values, nullptr); }), "pooling: batch size 0 must be positive");
+  EXPECT_EQ(refusal([&] { run_ref(Forward{max, 0, values, values, nullptr}); }), "pooling: batch size 0 must be positive");
 }
 
 }  // namespace

@@ -9,19 +9,19 @@ namespace {
 
 using device::no_workspace;
 
-// The pixels along one direction that any window sees: fewer than all where the stride leaves gaps.
-int64_t seen(const Problem& problem, int64_t outputs, int64_t extent) {
+// Counts the pixels along one axis that are in at least one window.
+int64_t covered(const Problem& problem, int64_t outputs, int64_t extent) {
   if (problem.kind == Kind::global_average) return extent;
-  int64_t count = 0, behind = 0;  // behind what the windows so far saw
+  int64_t count = 0, covered_end = 0;  // end of the previous window
   for (int64_t index = 0; index < outputs; ++index) {
     const int64_t start = index * problem.stride - problem.pad, end = std::min(start + problem.window, extent);
-    count += end - std::max(start, behind);
-    behind = end;
+    count += end - std::max(start, covered_end);
+    covered_end = end;
   }
   return count;
 }
 
-// Rows of all images along the grid's x, 128 threads times 65535 blocks along y divide a row.
+// The grid's x covers the rows of all images. Its y splits a row among at most 65535 blocks of 128 threads.
 constexpr int64_t kMostInRow = 128 * device::kMostBlocksY;
 
 std::string check(const Problem& problem, int64_t n) {
@@ -30,7 +30,7 @@ std::string check(const Problem& problem, int64_t n) {
   if (n < 1) return fmt::format("batch size {}: it must be positive", n);
   const int64_t p = problem.p(), q = problem.q();
   const int64_t row = product({std::max(w, q), c}), rows = product({n, std::max(h, p)});
-  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: there may be {} in a row", std::max(w, q), c, kMostInRow);
+  if (row < 0 || row > kMostInRow) return fmt::format("rows of {} x {} floats: the limit is {} per row", std::max(w, q), c, kMostInRow);
   if (rows < 0 || rows > device::kMostBlocks || product({4, row, rows}) < 0)
     return fmt::format("{} images of {} rows of {} floats: too many for a grid", n, std::max(h, p), row);
   if (kind != Kind::global_average && std::max(window, stride) > device::kMostBlocks / 4)
@@ -59,9 +59,9 @@ std::string quads(const Backward& a) {
 }
 
 std::string global(const Forward& a) {
-  if (a.problem.kind != Kind::global_average) return "it takes the global average only";
+  if (a.problem.kind != Kind::global_average) return "this version supports only the global average";
   constexpr int64_t kMostChannels = device::kWarp * device::kMostBlocksY;
-  if (a.problem.c > kMostChannels) return fmt::format("{} channels: there may be {}", a.problem.c, kMostChannels);
+  if (a.problem.c > kMostChannels) return fmt::format("{} channels: the limit is {}", a.problem.c, kMostChannels);
   return any(a);
 }
 
@@ -73,13 +73,13 @@ const device::Version<Backward> kBackward[] = {{1, "output_per_thread", any, no_
 
 }  // namespace
 
-int64_t Forward::bytes_read() const {
-  return 4 * n * seen(problem, problem.p(), problem.h) * seen(problem, problem.q(), problem.w) * problem.c;
-}
+int64_t Problem::covered_pixels() const { return covered(*this, p(), h) * covered(*this, q(), w); }
 
 device::Versions<Forward> forward_versions() {
   return {"pooling_forward", kForward, {{"pixels_over_warps", "four_channels", "output_per_thread"}}, &kCudnn};
 }
 device::Versions<Backward> backward_versions() { return {"pooling_backward", kBackward, {{"four_channels", "output_per_thread"}}}; }
+
+const device::Registered kRegistered(forward_versions(), backward_versions());
 
 }  // namespace skewbench::pooling

@@ -1,4 +1,4 @@
-// The CUDA versions of every operation: what each takes, its scratch memory, and the order in which they are asked.
+// The CUDA versions of the codec operations: their requirements, scratch memory and order of preference.
 #include <algorithm>
 
 #include "kernels/device/choice.h"
@@ -15,19 +15,19 @@ using device::no_workspace;
 using device::Version;
 using device::why_not_aligned;
 
-// Of versions with 16-byte accesses to the coordinates.
+// Requirements of versions with 16-byte accesses.
 template <class Arguments>
 static std::string aligned(const Arguments& a) {
-  const void* of_coordinates = nullptr;
-  const void* of_memory = nullptr;
-  if constexpr (requires { a.x; }) of_coordinates = a.x;
-  else if constexpr (requires { a.out; }) of_coordinates = a.out;
-  else of_coordinates = a.images;
-  if constexpr (requires { a.memory; }) of_memory = a.memory;
-  return first_of(objection(a), why_not_aligned({of_coordinates, of_memory}));
+  const void* coordinates = nullptr;
+  const void* memory = nullptr;
+  if constexpr (requires { a.x; }) coordinates = a.x;
+  else if constexpr (requires { a.out; }) coordinates = a.out;
+  else coordinates = a.images;
+  if constexpr (requires { a.memory; }) memory = a.memory;
+  return first_of(objection(a), why_not_aligned({coordinates, memory}));
 }
 
-// Of those that number quads in 32 bits, too.
+// Requirements of versions that also index quads with 32 bits.
 template <class Arguments>
 static std::string quads(const Arguments& a) {
   constexpr int64_t kMost = int64_t{1} << 33;
@@ -40,7 +40,7 @@ static std::string small_buckets(const QsgdEncode& a) {
   return first_of(objection(a), fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
 }
 
-// `doubles` for every chunk.
+// Scratch memory of `doubles` partial sums per chunk.
 template <int doubles, class Arguments>
 static int64_t partials(const Arguments& a) {
   return 8 * doubles * ceil_div(a.problem.count, kChunk);
@@ -59,7 +59,7 @@ static int64_t numbers_and_selection(const RandomK& a) {
   return numbers_begin<version>(a.problem.count) + 4 * round_up(a.problem.count, 4);
 }
 
-// Where each chunk's indices begin, and a bit for each coordinate.
+// One offset per chunk and one bit per coordinate.
 static int64_t begins_and_mask(const Significant<float>& a) {
   const int64_t chunks = ceil_div(a.problem.count, kMaskChunk);
   return 8 * (chunks + 1) + kMaskChunk / 8 * chunks;
@@ -73,7 +73,7 @@ device::Versions<QsgdEncode> versions() {
   return {"qsgd_encode", kTable, {{"warp_per_bucket", "four_at_once", "coordinate_per_thread"}}};
 }
 
-// Most have a version for one coordinate a thread and one for four.
+// Most operations have two versions: one coordinate per thread, and four.
 template <class Arguments, int64_t (*workspace)(const Arguments&) = no_workspace, std::string (*why_not_four)(const Arguments&) = aligned>
 static device::Versions<Arguments> one_and_four(const char* name) {
   static constexpr Version<Arguments> kTable[] = {{1, "coordinate_per_thread", objection, workspace, launch<1>},
@@ -101,24 +101,24 @@ device::Versions<ScaledSignDecode> versions() {
   return one_and_four<ScaledSignDecode>("scaled_sign_decode");
 }
 
-// All three operations on images.
+// The table shared by the three image operations.
 template <class Arguments>
-static device::Versions<Arguments> of_images(const char* name) {
+static device::Versions<Arguments> image_versions(const char* name) {
   static constexpr Version<Arguments> kTable[] = {{1, "byte_per_thread", objection, no_workspace, launch<1>},
                                                   {2, "tables_in_shared_memory", aligned, no_workspace, launch<2>}};
   return {name, kTable, {{"tables_in_shared_memory", "byte_per_thread"}}};
 }
 template <>
 device::Versions<ImageLevelsEncode> versions() {
-  return of_images<ImageLevelsEncode>("image_levels_encode");
+  return image_versions<ImageLevelsEncode>("image_levels_encode");
 }
 template <>
 device::Versions<ImageLevelsToBytes> versions() {
-  return of_images<ImageLevelsToBytes>("image_levels_to_bytes");
+  return image_versions<ImageLevelsToBytes>("image_levels_to_bytes");
 }
 template <>
 device::Versions<ImageLevelsToFloats> versions() {
-  return of_images<ImageLevelsToFloats>("image_levels_to_floats");
+  return image_versions<ImageLevelsToFloats>("image_levels_to_floats");
 }
 
 template <>
@@ -141,23 +141,23 @@ device::Versions<Significant<float>> versions() {
   return {"significant", kTable, {{"ballots"}}};
 }
 
-// One idea moves values in all directions.
+// The table shared by gather, take and scatter.
 template <class Arguments>
-static device::Versions<Arguments> of_moves(const char* name) {
+static device::Versions<Arguments> move_versions(const char* name) {
   static constexpr Version<Arguments> kTable[] = {{1, "value_per_thread", objection, no_workspace, launch<1>}};
   return {name, kTable, {{"value_per_thread"}}};
 }
 template <>
 device::Versions<Gather> versions() {
-  return of_moves<Gather>("gather");
+  return move_versions<Gather>("gather");
 }
 template <>
 device::Versions<Take<float>> versions() {
-  return of_moves<Take<float>>("take");
+  return move_versions<Take<float>>("take");
 }
 template <>
 device::Versions<Scatter<float>> versions() {
-  return of_moves<Scatter<float>>("scatter");
+  return move_versions<Scatter<float>>("scatter");
 }
 
 }  // namespace skewbench::quantize

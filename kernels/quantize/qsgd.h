@@ -1,29 +1,29 @@
-// QSGD: a coordinate becomes one of s levels of its bucket's norm, rounded at random so that its expected value is itself.
+// QSGD: unbiased stochastic rounding of each coordinate to one of s levels of its bucket's norm.
 //
 // Alistarh, Grubic, Li, Tomioka, Vojnovic, "QSGD: communication-efficient SGD via gradient quantization and encoding", NIPS 2017,
 // section 3.1:  Q_s(v_i) = ||v|| * sign(v_i) * xi_i,  xi_i = l / s or (l + 1) / s,  l = floor(s |v_i| / ||v||), the upper one with
 // probability s |v_i| / ||v|| - l. Unbiased; with the 2-norm and buckets of n, E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2.
 // Buckets are runs of consecutive coordinates, as in the paper's experiments (section 5: maximum norm, buckets of 128 and 512).
-// The paper sends Elias codes; this is the fixed width that its experiments' bit counts name.
+// The paper sends Elias codes; this codec uses the fixed widths quoted in its experiments.
 //
-// A problem is one tensor: n contiguous coordinates. The gaps of a flat vector lie between problems and are never seen.
+// A problem is one tensor of n contiguous coordinates, so it never includes the gaps of a flat vector.
 //
 // MESSAGE, in words of 32 bits, buckets = ceil(n / bucket):
 //   word b, b < buckets           the bits of bucket b's scale, a float >= 0, or kNoScale
-//   the words behind them         the codes of all coordinates as bit planes (bits.h), bits() = 1 + ceil(log2(s + 1)) each:
+//   the remaining words           the codes of all coordinates as bit planes (bits.h), bits() = 1 + ceil(log2(s + 1)) each:
 //                                 bit 0 of a code is the sign (1: negative), the bits above are the level in [0, s]
 // A code of level 0 has sign bit 0. Size: buckets + ceil(n / 32) * bits() words, exactly.
 //
-// ARITHMETIC, the same bits on every device:
+// ARITHMETIC, bit-identical on every device:
 //   2-norm         float(sqrt(ordered_sum(double(v) * double(v)))) over the bucket (bits.h); never below max |v|
 //   maximum norm   max |v|
 //   level          y = (|v| / scale) * float(s) in float; l = floor(y); l + 1 if draw / 2^32 < y - l. The draw of coordinate i is
 //                  draws.of(i) (philox.h), whatever the bucket.
 //   decoded        (float(level) / float(s)) * scale, negated for sign bit 1
-// So |decoded - v| <= scale / s but for rounding, a zero stays a zero, and a bucket of zeros has scale 0.
+// Hence |decoded - v| <= scale / s up to rounding. Zeros stay zero, and a bucket of zeros has scale 0.
 //
-// NaN and infinity: a bucket that holds one, or whose 2-norm overflows float, has scale kNoScale and codes 0, and is decoded as
-// NaN in all its coordinates; other buckets are not touched. Denormal numbers are numbers like others.
+// A bucket that contains NaN or infinity, or whose 2-norm overflows float, gets scale kNoScale and codes 0. It decodes to all NaN; other
+// buckets are unaffected. Denormals need no special treatment.
 #pragma once
 
 #include <bit>
@@ -38,7 +38,7 @@ enum class Norm : int32_t { two, maximum };
 
 struct Qsgd {
   int64_t count;   ///< n in [1, Draws::kLongest]
-  int64_t bucket;  ///< coordinates of a bucket, a positive multiple of 32; at least n: the whole tensor is one
+  int64_t bucket;  ///< coordinates per bucket, a positive multiple of 32; n or more gives a single bucket
   int32_t levels;  ///< s in [1, 65535]
   Norm norm;
 
@@ -47,20 +47,20 @@ struct Qsgd {
   int64_t message_words() const { return buckets() + plane_words(count, bits()); }
 };
 
-/// What is wrong with the problem; empty if nothing is.
+/// Returns why the problem is invalid, or "".
 std::string why_not(const Qsgd& problem);
 
-/// x [count] to message [message_words()].
+/// Encodes x [count] into message [message_words()].
 struct QsgdEncode {
   Qsgd problem;
   Draws draws;
   const float* x;
   uint32_t* message;
-  int64_t bytes_read() const { return 4 * problem.count; }               ///< the least that any version must read,
-  int64_t bytes_written() const { return 4 * problem.message_words(); }  ///< and write
+  int64_t bytes_read() const { return 4 * problem.count; }
+  int64_t bytes_written() const { return 4 * problem.message_words(); }
 };
 
-/// out[i] = decoded number, or out[i] + it where `add` says so.
+/// Decodes into `out`, or accumulates into it if `add` is set.
 struct QsgdDecode {
   Qsgd problem;
   const uint32_t* message;

@@ -1,25 +1,24 @@
-// Scaled sign with error feedback: a tensor as one bit per coordinate and its mean magnitude; what was not sent is kept and
-// added next time.
+// Scaled sign with error feedback: sends one bit per coordinate and the mean magnitude. The error is added to the next input.
 //
 // Karimireddy, Rebjock, Stich, Jaggi, "Error feedback fixes signSGD and other gradient compression schemes", ICML 2019, algorithm 1:
 //   p = x + e,   C(p) = (||p||_1 / n) sign(p),   e <- p - C(p)
-// where x is the update, the learning rate included, so that changing the rate does not rescale what is kept. C is contractive:
-// ||p - C(p)||^2 = ||p||^2 - ||p||_1^2 / n. sign(0) = +1, so that one bit is enough.
+// x is the update including the learning rate, so changing the rate does not rescale the error. C is contractive: ||p - C(p)||^2 =
+// ||p||^2 - ||p||_1^2 / n. sign(0) = +1, so one bit is enough.
 //
 // A problem is one tensor: n contiguous coordinates, n in [1, Draws::kLongest].
 //
 // MESSAGE, in words of 32 bits, 1 + ceil(n / 32) of them:
 //   word 0                    the bits of the scale, a float >= 0, or kNoScale (bits.h)
-//   word 1 + i / 32           bit i % 32 is set iff p_i < 0; the bits behind coordinate n - 1 are 0
+//   word 1 + i / 32           bit i % 32 is set iff p_i < 0; the bits after coordinate n - 1 are 0
 //
-// ARITHMETIC, the same bits on every device:
+// ARITHMETIC, bit-identical on every device:
 //   p_i      x_i + e_i in float; x_i without a memory
 //   scale    float(ordered_sum(double(|p_i|)) / double(n))  (bits.h)
 //   e_i      p_i - C(p)_i in float, so C(p)_i + e_i = p_i to half a unit in the last place of e_i, and exactly where e_i needs no
 //            more bits than a float has
 //
-// NaN and infinity: with one in p, the scale is kNoScale and everything decoded and everything kept is NaN, so that a diverged
-// worker shows. The bits are those of p all the same (a NaN is not < 0).
+// If p contains NaN or infinity, the scale is kNoScale, and the decoded values and the error are all NaN, which exposes a diverged
+// worker. The sign bits are still those of p (NaN is not < 0).
 #pragma once
 
 #include <cstdint>
@@ -35,10 +34,10 @@ struct ScaledSign {
   int64_t message_words() const { return 1 + plane_words(count, 1); }
 };
 
-/// What is wrong with the problem; empty if nothing.
+/// Returns why the problem is invalid, or "".
 std::string why_not(const ScaledSign& problem);
 
-/// x [count] to message [message_words()]; memory [count] is read and updated, or null: no error feedback.
+/// Encodes x [count] into message [message_words()] and updates the error in memory [count]. A null memory disables error feedback.
 struct ScaledSignEncode {
   ScaledSign problem;
   const float* x;
@@ -48,7 +47,7 @@ struct ScaledSignEncode {
   int64_t bytes_written() const { return (memory ? 4 * problem.count : 0) + 4 * problem.message_words(); }
 };
 
-/// out[i] = decoded number, or out[i] + it where `add` says so.
+/// Decodes into `out`, or accumulates into it if `add` is set.
 struct ScaledSignDecode {
   ScaledSign problem;
   const uint32_t* message;
@@ -61,7 +60,7 @@ struct ScaledSignDecode {
 SKEWBENCH_LAUNCHERS(launch, ScaledSignEncode);
 SKEWBENCH_LAUNCHERS(launch, ScaledSignDecode);
 
-/// What a scaled sign leaves of p: p - scale or p + scale; one particular NaN where there is no scale.
+/// Returns the compression error, p - scale or p + scale, or a fixed NaN if the scale is NaN.
 SKEWBENCH_HOST_DEVICE inline float kept_of_sign(float p, float scale) {
   const float kept = p - (p < 0 ? -scale : scale);
   return scale == scale ? kept : __builtin_bit_cast(float, kNoScale);

@@ -1,26 +1,25 @@
-// A few coordinates of a tensor: which ones are chosen, and how their values are taken out and put back.
+// Sparsification: selects coordinates of a tensor, and gathers and scatters their values.
 //
-// MESSAGE of k coordinates: values, k floats, and for top-k behind them the indices, k int32 in ascending order: 64 bits per
-// coordinate sent. Random-k has the same indices on all workers and sends values only: 32 bits.
+// MESSAGE of k coordinates: k floats. Top-k appends k ascending int32 indices, for 64 bits per coordinate. Random-k draws the same
+// indices on all workers and sends only values, for 32 bits.
 //
-// CHOICE. Stich, Cordonnier, Jaggi, "Sparsified SGD with memory", NIPS 2018, definition 2.2; contractive: what is left of x is at most
-// (1 - k / n) ||x||^2. The indices ascend and are the same ones everywhere.
-//   TopK         the k coordinates of largest magnitude, exactly k, by the order of the bits without the sign: -0 equals 0, infinity stands
-//                above all numbers and NaN (by their payload) above infinity: a diverged coordinate is sent before all others. Of equal
-//                magnitudes the lowest index wins.
-//   RandomK      k drawn without replacement: every coordinate draws 32 bits, and the k largest are taken as by TopK. So any subset is as
-//                likely as another but for ties, one pair in 2^32, and any device can draw any part of it. It costs a pass over n numbers.
-//                Draws must not depend on the worker where indices are not sent: worker 0 for all. Tensors draw from their offsets on.
-//   Significant  Gaia's (Hsieh et al., NSDI 2017, as kevinhsieh/non_iid_dml has it: src/server/tablet-server.cpp, send_mirror_updates):
-//                what gathered in v since it was last sent is significant where |v_i / w_i| > threshold; always where w_i is 0, never
-//                where v_i is 0. That is: not |v_i| <= threshold * |w_i| in double, where the product of two floats is exact. But a NaN in
-//                v or w is significant, where that code is silent for ever: a diverged coordinate is sent.
+// SELECTION. Stich, Cordonnier, Jaggi, "Sparsified SGD with memory", NIPS 2018, definition 2.2. It is contractive: the squared norm of
+// the remainder is at most (1 - k / n) ||x||^2. Indices ascend and are identical in all implementations.
+//   TopK         exactly k coordinates of largest magnitude, ordered by their bits without the sign. -0 equals 0, and NaN ranks above
+//                infinity (by payload), so a diverged coordinate is sent first. Ties go to the lowest index.
+//   RandomK      k without replacement: every coordinate draws 32 bits, and TopK selects among the draws. All subsets are equally likely
+//                except for ties (one pair in 2^32). It parallelises freely and costs one pass over n. If indices are not sent, all
+//                workers must use the stream of worker 0. Each tensor starts at its own offset in the stream.
+//   Significant  Gaia's filter (Hsieh et al., NSDI 2017; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp, send_mirror_updates).
+//                An accumulated update v_i is significant if |v_i / w_i| > threshold: never if v_i is 0, otherwise always if w_i is 0.
+//                The test is !(|v_i| <= threshold * |w_i|) in double, where the product of two floats is exact. Unlike in that code, a
+//                NaN in v or w is significant, so a diverged coordinate is sent.
 //
-// Error feedback (algorithm 1 there): add the update to the memory, choose from the memory, Take the values out of it. What stays is the
-// memory of the next step, and sent + kept = given exactly, bit for bit. Without error feedback random-k is unbiased with the factor
-// n / k; with it there is no factor, since it would not contract.
+// Error feedback (algorithm 1 of Stich et al.) adds the update to a memory, selects from the memory and removes the values with Take. The
+// remainder is the next step's memory, and sent + kept = given, bit for bit. Without error feedback, a factor n / k makes random-k
+// unbiased. With it the factor is omitted, because it would break the contraction.
 //
-// Numbers are moved, not computed with: NaN, infinity and denormals arrive as they are. T is float, or double on the host.
+// Values are only copied, so NaN, infinity and denormals arrive unchanged. T is float, or double on the host.
 #pragma once
 
 #include "kernels/base/philox.h"
@@ -34,10 +33,10 @@ struct Sparse {
   int64_t k;      ///< in [1, n]
 };
 
-/// What is wrong with the problem; empty if nothing.
+/// Returns why the problem is invalid, or "".
 std::string why_not(const Sparse& problem);
 
-/// indices [k] of the largest magnitudes of x [n].
+/// Writes the indices [k] of the largest magnitudes of x [n].
 struct TopK {
   Sparse problem;
   const float* x;
@@ -46,7 +45,7 @@ struct TopK {
   int64_t bytes_written() const { return 4 * problem.k; }
 };
 
-/// indices [k] in [0, n), drawn.
+/// Draws indices [k] from [0, n).
 struct RandomK {
   Sparse problem;
   Draws draws;
@@ -61,7 +60,7 @@ struct Significance {
 };
 std::string why_not(const Significance& problem);
 
-/// *found = the number of significant coordinates of v [count]; indices [count] begins with them, ascending, and is undefined behind.
+/// Counts the significant coordinates of v [count] in *found and lists them, ascending, in indices [count]. The rest is undefined.
 template <class T>
 struct Significant {
   Significance problem;
@@ -73,7 +72,7 @@ struct Significant {
   int64_t bytes_written() const { return 8; }  ///< where nothing is significant
 };
 
-// Below, indices [k] ascend strictly within [0, n). On the CPU others are refused, on a device they are the caller's promise.
+// Below, indices [k] must ascend strictly within [0, n). The host checks this; a device does not.
 
 /// values[j] = factor * x[indices[j]]; a factor of 1 moves the bits.
 struct Gather {
@@ -97,7 +96,7 @@ struct Take {
   int64_t bytes_written() const { return 8 * problem.k; }
 };
 
-/// out [n] = values at the indices and zeros elsewhere; or, where `add` says so, values added at the indices.
+/// Writes `values` to out [n] at the indices and zeros elsewhere. If `add` is set, only adds them at the indices.
 template <class T>
 struct Scatter {
   Sparse problem;
@@ -120,17 +119,17 @@ SKEWBENCH_LAUNCHERS(launch, Scatter<float>);
 inline constexpr int64_t kSelectChunk = 2048;  ///< keys that a block compares with the threshold
 inline constexpr int64_t kMaskChunk = 8192;    ///< coordinates whose bits a block writes
 
-/// The part of a selection's that starts as zeros: histograms, what is selected so far, and the first chunk's count.
+/// The zero-initialised part of a selection's scratch memory: histograms, the selection so far, and the first chunk's count.
 template <int version>
 inline constexpr int64_t kSelectZeros = (version == 1 ? 4 * 256 : 3 * 2048) * 4 + 16;
 
-/// Those, and a count for each other chunk.
+/// The whole scratch memory, which adds a count for each other chunk.
 template <int version>
 int64_t select_bytes(int64_t count) {
   return kSelectZeros<version> + 8 * (ceil_div(count, kSelectChunk) - 1);
 }
 
-/// Behind them random-k has its numbers, in whole quads.
+/// Offset of random-k's random numbers, which follow in whole quads.
 template <int version>
 int64_t numbers_begin(int64_t count) {
   return round_up(select_bytes<version>(count), 16);

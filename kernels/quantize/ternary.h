@@ -1,19 +1,19 @@
-// TernGrad: a tensor as -1, 0, +1 times one number, rounded at random so that the expected value is the (clipped) coordinate.
+// TernGrad: stochastic rounding of a tensor to {-1, 0, +1} times one scale. The expected value is the clipped coordinate.
 //
 // Wen, Xu, Yan, Wu, Wang, Chen, Li, "TernGrad: ternary gradients to reduce communication in distributed deep learning", NIPS 2017:
 //   g~_k = s * sign(g_k) * b_k,  P(b_k = 1) = |g_k| / s
-// after clipping g_k to [-c sigma, c sigma], sigma the tensor's standard deviation (c = 2.5 in the authors' code), and with s as the
-// authors' code has it: c sigma with clipping, max |g| without; all workers use the largest of their s. Unbiased but for clipping.
+// after clipping g_k to [-c sigma, c sigma], where sigma is the tensor's standard deviation. In the authors' code c = 2.5, s is c sigma
+// with clipping and max |g| without, and all workers use the largest s. Only the clipping introduces bias.
 //
-// Two steps, because the workers agree in between:
+// Encoding takes two operations, because the workers agree on a scale in between:
 //   TernaryScale     this worker's s, which is its clipping limit too
-//   TernaryEncode    with the limit and the scale agreed on (the same number where nobody agrees)
+//   TernaryEncode    with the limit and the agreed scale (equal if there is no agreement step)
 // A problem is one tensor: n contiguous coordinates.
 //
-// MESSAGE: that of QSGD (qsgd.h) with one level and one bucket, decoded by its decoders as the problem message(): a word for the
-// scale, then 2 bits per coordinate as bit planes, 1 + 2 ceil(n / 32) words.
+// MESSAGE: a QSGD message (qsgd.h) with one level and one bucket; QsgdDecode decodes it with the problem message(). One word holds the
+// scale, followed by 2 bits per coordinate as bit planes: 1 + 2 ceil(n / 32) words.
 //
-// ARITHMETIC, the same bits on every device:
+// ARITHMETIC, bit-identical on every device:
 //   scale     without clipping, and for n = 1:  max |x|
 //             with:  float(double(c) * sqrt(variance)), with d_i = double(x_i) - double(x_0), S1 = ordered_sum(d_i),
 //             S2 = ordered_sum(d_i * d_i), variance = (S2 - S1 * S1 / n) / n: one pass, and exactly 0 for equal coordinates. Since
@@ -22,9 +22,9 @@
 //   encode    a = the least of |x|, limit and scale; one if draw / 2^32 < a / scale, in float, or a = scale; else zero. The draw of
 //             coordinate i is draws.of(i). A scale of 0 gives zeros. Equal coordinates have sigma 0: with clipping they vanish.
 //
-// NaN and infinity: in x, or where c sigma overflows, the scale is kNoScale (bits.h); as limit or scale, and so for negative ones, the
-// message's scale is kNoScale, its codes are 0, and it is decoded as NaN. So the workers' maximum must keep a NaN. The limit must be that
-// of x.
+// If x contains NaN or infinity, or c sigma overflows, the scale is kNoScale (bits.h). A non-finite or negative limit or scale gives a
+// message with scale kNoScale and codes 0, which decodes to NaN. The maximum over workers must therefore propagate NaN. The limit must be
+// computed from the same x.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +42,7 @@ struct Ternary {
   int64_t message_words() const { return message().message_words(); }
 };
 
-/// What is wrong with the problem; empty if nothing.
+/// Returns why the problem is invalid, or "".
 std::string why_not(const Ternary& problem);
 
 /// *scale = this worker's scale of x [count].
@@ -54,7 +54,7 @@ struct TernaryScale {
   int64_t bytes_written() const { return 4; }
 };
 
-/// x [count] to message [message_words()]; *limit is this worker's scale, *scale the one agreed on, which may be the same number.
+/// Encodes x [count] into message [message_words()]. *limit is this worker's scale and *scale the agreed one; they may alias.
 struct TernaryEncode {
   Ternary problem;
   Draws draws;
@@ -75,7 +75,7 @@ SKEWBENCH_HOST_DEVICE inline uint32_t clipped_scale_bits(double sum, double squa
   return scale_bits(static_cast<float>(static_cast<double>(clip) * sqrt(variance)));
 }
 
-/// Bits of a message's scale from what the workers agreed on.
+/// Returns the bits of a message's scale, given the agreed scale.
 SKEWBENCH_HOST_DEVICE inline uint32_t agreed_scale_bits(float limit, float scale) {
   return limit >= 0 && is_finite(limit) && scale >= 0 ? scale_bits(fabsf(scale)) : kNoScale;  // -0 is 0
 }

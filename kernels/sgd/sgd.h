@@ -1,13 +1,13 @@
 // Stochastic gradient descent with heavy-ball or Nesterov momentum, and Adam; weight decay and multipliers per tensor, on the flat vector.
 //
-// Per element of a trainable tensor, in T and in this order (so reference and host are equal to the bit):
+// Each element of a trainable tensor is updated in T in exactly this order, so all implementations are bit-identical:
 //   g  = fma(decay, x, gradient)          decay = T(weight_decay * decay_multiplier)
 //   m' = fma(momentum, m, g)              dampening 0; m starts at zero
 //   d  = nesterov ? fma(momentum, m', g) : m'
 //   x_out = fma(-rate, d, x)              rate = T(lr * lr_multiplier)
 // Without momentum (no buffer, or momentum == 0) d = g. Source: epfml/relaysgd, algorithms/base_optimizers.py (SGD).
 //
-// With a second moment v it is Adam (Kingma, Ba, ICLR 2015; operations as in torch.optim.Adam, decay inside the gradient):
+// A second moment v selects Adam (Kingma and Ba, ICLR 2015). It follows torch.optim.Adam, with weight decay added to the gradient:
 //   m' = fma(momentum, m, share * g)
 //   v' = fma(second_momentum, v, (second_share * g) * g)
 //   d  = m' / fma(sqrt(v'), scale, epsilon)      both moments' corrections are in scale and epsilon: AdamFactors below
@@ -30,16 +30,16 @@ struct Options {
   double momentum = 0.9;
   double weight_decay = 0;
   bool nesterov = true;
-  double statistic_momentum = 0.1;  ///< share of the batch's statistic that enters a running statistic
+  double statistic_momentum = 0.1;  ///< weight of the batch statistic in the running statistic
   bool frozen_statistics = false;   ///< running statistics stay as they are
 
-  // Adam alone, which has no use for `nesterov`.
+  // Adam only. It ignores `nesterov`.
   double second_momentum = 0.999;
   double epsilon = 1e-8;
-  bool dampened = true;  ///< g enters the first moment with 1 - momentum; whole in the published form of quasi-global Adam
-  double first_correction = 1, second_correction = 1;  ///< what is missing of moments that began at zero
+  bool dampened = true;  ///< scales g by 1 - momentum in the first moment; false in the published quasi-global Adam
+  double first_correction = 1, second_correction = 1;  ///< bias corrections of the two moments
 
-  /// For the step numbered `step` (from 0) of moments that were zero before step 0.
+  /// Sets the bias corrections for a step, counted from 0.
   void correct_moments(int64_t step) {
     first_correction = 1 - std::pow(momentum, static_cast<double>(step + 1));
     second_correction = 1 - std::pow(second_momentum, static_cast<double>(step + 1));
@@ -57,63 +57,53 @@ struct AdamFactors {
   T momentum, share, second_momentum, second_share, scale, epsilon;
 };
 
-/// One step: x, gradient, momentum and x_out are flat vectors of layout.size() elements.
-/// - x_out may be x. Gaps between tensors are written as zero in x_out and neither read nor written elsewhere.
-/// - momentum may be null, which means none. m' is stored only if update_momentum: quasi-global momentum uses m' for
-///   this step and keeps m. A buffer is not touched when options.momentum == 0, but by Adam.
-/// - second_moment makes the step Adam's, which needs momentum, too; v' is stored only if update_second_moment.
-///   With lr = 0 the moments alone move: quasi-global Adam folds in what the exchange made of the step.
-/// - In the range of a running statistic `gradient` holds the statistic s of this batch, and
-///   x_out = fma(statistic_momentum, s - x, x), or x if frozen_statistics; its momentum is not touched.
-/// T is float or double.
-template <class T>
-void step_ref(const Layout& layout, const Options& options, const T* x, const T* gradient, T* momentum, T* x_out, bool update_momentum,
-              T* second_moment = nullptr, bool update_second_moment = true);
-
-template <class T>
-void step_host(const Layout& layout, const Options& options, const T* x, const T* gradient, T* momentum, T* x_out, bool update_momentum,
-               T* second_moment = nullptr, bool update_second_moment = true);
-
-// On the device: one launch for all tensors of the flat vector. All pointers are device memory.
-
 /// A tensor of the layout, as a kernel reads it.
 struct Range {
   int64_t begin, end;  ///< the tensor
-  int64_t next;        ///< behind the gap that follows it
+  int64_t next;        ///< end of the gap after the tensor
   double lr_multiplier, decay_multiplier;
   int32_t is_statistic;
 };
 
-/// At most kChunk elements of one range, gap included: what a block of v2 works on.
+/// The work of one block of v2: at most kChunk elements of one range, gap included.
 inline constexpr int64_t kChunk = 1024;
 struct Chunk {
   int64_t begin;
   int32_t range;
-  int32_t quads;  ///< groups of four elements, gap included,
-  int32_t whole;  ///< and those with four elements of the tensor
+  int32_t quads;  ///< groups of four elements, gap included
+  int32_t whole;  ///< groups that are entirely inside the tensor
 };
 
-/// The layout in device memory. `ranges` are in the order of the vector; between two begins lies nothing of a third.
+/// The tensors of the flat vector. The host needs only `layout`; DeviceLayout fills in the rest.
 struct Table {
-  const Range* ranges;
-  int64_t range_count;
-  const Chunk* chunks;
-  int64_t chunk_count;
-  int64_t size;        ///< of the flat vector, gaps included
-  int64_t parameters;  ///< trainable elements
-  int64_t statistics;  ///< elements of running statistics
+  const Layout* layout;
+  const Range* ranges = nullptr;  ///< device memory, disjoint and in the vector's order
+  int64_t range_count = 0;
+  const Chunk* chunks = nullptr;
+  int64_t chunk_count = 0;
+  int64_t size = 0;        ///< elements of the flat vector, gaps included
+  int64_t parameters = 0;  ///< trainable elements
+  int64_t statistics = 0;  ///< elements of running statistics
 };
 
-/// step_ref in float, argument by argument.
-struct Step {
+/// One step on flat vectors of layout.size() elements. A device handles all tensors in one launch.
+/// - Gaps between tensors are zeroed in x_out and untouched in the other vectors.
+/// - m' is stored only if update_momentum: quasi-global momentum uses m' for this step but keeps m. SGD does not touch the buffer
+///   if options.momentum == 0.
+/// - second_moment selects Adam, which also needs `momentum`. v' is stored only if update_second_moment. With lr = 0 only the moments
+///   change; quasi-global Adam uses this to fold in the step as it is after the exchange.
+/// - For a running statistic, `gradient` holds the batch statistic s, and x_out = fma(statistic_momentum, s - x, x), or x if
+///   frozen_statistics. Its momentum is untouched.
+template <class T>
+struct BasicStep {
   Table table;
   Options options;
-  const float* x;         ///< flat vector
-  const float* gradient;  ///< flat vector; in a running statistic's range the batch's statistic
-  float* momentum;        ///< flat vector, or null
-  float* x_out;           ///< flat vector; may be x
+  const T* x;
+  const T* gradient;
+  T* momentum;  ///< null: no momentum
+  T* x_out;     ///< may alias x
   bool update_momentum;
-  float* second_moment = nullptr;  ///< flat vector: the step is Adam's
+  T* second_moment = nullptr;  ///< non-null selects Adam
   bool update_second_moment = true;
 
   bool uses_momentum() const { return second_moment || (momentum && static_cast<float>(options.momentum) != 0); }
@@ -124,11 +114,12 @@ struct Step {
   int64_t bytes_written() const {
     return 4 * (table.size + table.parameters * ((uses_momentum() && update_momentum) + (second_moment && update_second_moment)));
   }
-  double flops() const { return 0; }  ///< by the suite's convention: convolutions and linear layers only
 };
-
-device::Versions<Step> step_versions();
-
-SKEWBENCH_LAUNCHERS(launch, Step);
+using Step = BasicStep<float>;
+template <class T>
+void run_ref(const BasicStep<T>&);
+template <class T>
+void run_host(const BasicStep<T>&);
+SKEWBENCH_CUDA_VERSIONS(Step, step_versions);
 
 }  // namespace skewbench::sgd

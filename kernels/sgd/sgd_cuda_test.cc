@@ -1,6 +1,6 @@
 // Every CUDA version against the reference, to the bit: tensors around a quad, an alignment unit and a chunk, every option, gaps
 // that must neither count nor, but in the result, be touched.
-#include "kernels/sgd/sgd_in_memory.h"
+#include "kernels/sgd/device_layout.h"
 
 #include "kernels/testing/device_arrays.h"
 
@@ -68,8 +68,15 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
                            updates_second));
   const Inputs in = draw(layout);
   Inputs want = in;
-  step_ref<float>(layout, options, in.x.data(), in.gradient.data(), has_momentum ? want.momentum.data() : nullptr, want.x.data(), updates,
-                  is_adam ? want.second.data() : nullptr, updates_second);
+  run_ref(Step{{&layout},
+               options,
+               in.x.data(),
+               in.gradient.data(),
+               has_momentum ? want.momentum.data() : nullptr,
+               want.x.data(),
+               updates,
+               is_adam ? want.second.data() : nullptr,
+               updates_second});
 
   const DeviceLayout on_device(layout);
   const DeviceArray<float> x(in.x), gradient(in.gradient);

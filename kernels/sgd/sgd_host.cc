@@ -49,38 +49,37 @@ void fold_statistic(int64_t count, T share, const T* x, const T* statistic, T* o
 }  // namespace
 
 template <class T>
-void step_host(const Layout& layout, const Options& options, const T* x, const T* gradient, T* momentum, T* x_out, bool update_momentum,
-               T* second_moment, bool update_second_moment) {
-  const T beta = static_cast<T>(options.momentum);
-  auto with_momentum_version = options.nesterov ? (update_momentum ? &with_momentum<true, true, T> : &with_momentum<true, false, T>)
-                                                : (update_momentum ? &with_momentum<false, true, T> : &with_momentum<false, false, T>);
-  auto adam_version = update_momentum ? (update_second_moment ? &adam<true, true, T> : &adam<true, false, T>)
-                                      : (update_second_moment ? &adam<false, true, T> : &adam<false, false, T>);
+void run_host(const BasicStep<T>& a) {
+  const T beta = static_cast<T>(a.options.momentum);
+  auto with_momentum_version = a.options.nesterov ? (a.update_momentum ? &with_momentum<true, true, T> : &with_momentum<true, false, T>)
+                                                  : (a.update_momentum ? &with_momentum<false, true, T> : &with_momentum<false, false, T>);
+  auto adam_version = a.update_momentum ? (a.update_second_moment ? &adam<true, true, T> : &adam<true, false, T>)
+                                        : (a.update_second_moment ? &adam<false, true, T> : &adam<false, false, T>);
   int64_t next = 0;  // first element that is not written yet
-  for (const Tensor& tensor : layout.tensors()) {
-    std::fill(x_out + next, x_out + tensor.offset, T(0));
+  for (const Tensor& tensor : a.table.layout->tensors()) {
+    std::fill(a.x_out + next, a.x_out + tensor.offset, T(0));
     next = tensor.offset + tensor.length;
-    const T* const from = x + tensor.offset;
-    const T* const g = gradient + tensor.offset;
-    T* const out = x_out + tensor.offset;
-    const T rate = static_cast<T>(options.lr * tensor.lr_multiplier);
-    const T decay = static_cast<T>(options.weight_decay * tensor.decay_multiplier);
+    const T* const from = a.x + tensor.offset;
+    const T* const g = a.gradient + tensor.offset;
+    T* const out = a.x_out + tensor.offset;
+    const T rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
+    const T decay = static_cast<T>(a.options.weight_decay * tensor.decay_multiplier);
     if (tensor.kind == TensorKind::running_statistic) {
-      if (!options.frozen_statistics) fold_statistic(tensor.length, static_cast<T>(options.statistic_momentum), from, g, out);
+      if (!a.options.frozen_statistics) fold_statistic(tensor.length, static_cast<T>(a.options.statistic_momentum), from, g, out);
       else if (out != from) std::copy_n(from, tensor.length, out);
-    } else if (second_moment) {
-      adam_version(tensor.length, rate, decay, AdamFactors<T>(options), from, g, momentum + tensor.offset, second_moment + tensor.offset,
-                   out);
-    } else if (momentum && beta != 0) {
-      with_momentum_version(tensor.length, rate, decay, beta, from, g, momentum + tensor.offset, out);
+    } else if (a.second_moment) {
+      adam_version(tensor.length, rate, decay, AdamFactors<T>(a.options), from, g, a.momentum + tensor.offset,
+                   a.second_moment + tensor.offset, out);
+    } else if (a.momentum && beta != 0) {
+      with_momentum_version(tensor.length, rate, decay, beta, from, g, a.momentum + tensor.offset, out);
     } else {
       plain(tensor.length, rate, decay, from, g, out);
     }
   }
-  std::fill(x_out + next, x_out + layout.size(), T(0));
+  std::fill(a.x_out + next, a.x_out + a.table.layout->size(), T(0));
 }
 
-template void step_host(const Layout&, const Options&, const float*, const float*, float*, float*, bool, float*, bool);
-template void step_host(const Layout&, const Options&, const double*, const double*, double*, double*, bool, double*, bool);
+template void run_host(const BasicStep<float>&);
+template void run_host(const BasicStep<double>&);
 
 }  // namespace skewbench::sgd

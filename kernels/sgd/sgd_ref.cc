@@ -6,41 +6,40 @@
 namespace skewbench::sgd {
 
 template <class T>
-void step_ref(const Layout& layout, const Options& options, const T* x, const T* gradient, T* momentum, T* x_out, bool update_momentum,
-              T* second_moment, bool update_second_moment) {
-  const AdamFactors<T> adam(options);
+void run_ref(const BasicStep<T>& a) {
+  const AdamFactors<T> adam(a.options);
   int64_t next = 0;  // first element that is not written yet
-  for (const Tensor& tensor : layout.tensors()) {
-    const T rate = static_cast<T>(options.lr * tensor.lr_multiplier);
-    const T decay = static_cast<T>(options.weight_decay * tensor.decay_multiplier);
-    const T beta = static_cast<T>(options.momentum);
-    for (; next < tensor.offset; ++next) x_out[next] = 0;
+  for (const Tensor& tensor : a.table.layout->tensors()) {
+    const T rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
+    const T decay = static_cast<T>(a.options.weight_decay * tensor.decay_multiplier);
+    const T beta = static_cast<T>(a.options.momentum);
+    for (; next < tensor.offset; ++next) a.x_out[next] = 0;
     for (; next < tensor.offset + tensor.length; ++next) {
       if (tensor.kind == TensorKind::running_statistic) {
-        x_out[next] =
-            options.frozen_statistics ? x[next] : std::fma(static_cast<T>(options.statistic_momentum), gradient[next] - x[next], x[next]);
+        a.x_out[next] = a.options.frozen_statistics
+                            ? a.x[next]
+                            : std::fma(static_cast<T>(a.options.statistic_momentum), a.gradient[next] - a.x[next], a.x[next]);
         continue;
       }
-      const T g = std::fma(decay, x[next], gradient[next]);
+      const T g = std::fma(decay, a.x[next], a.gradient[next]);
       T direction = g;
-      if (second_moment) {
-        const T m = std::fma(adam.momentum, momentum[next], adam.share * g);
-        const T v = std::fma(adam.second_momentum, second_moment[next], adam.second_share * g * g);
+      if (a.second_moment) {
+        const T m = std::fma(adam.momentum, a.momentum[next], adam.share * g);
+        const T v = std::fma(adam.second_momentum, a.second_moment[next], adam.second_share * g * g);
         direction = m / std::fma(std::sqrt(v), adam.scale, adam.epsilon);
-        if (update_momentum) momentum[next] = m;
-        if (update_second_moment) second_moment[next] = v;
-      } else if (momentum && beta != 0) {
-        const T m = std::fma(beta, momentum[next], g);
-        direction = options.nesterov ? std::fma(beta, m, g) : m;
-        if (update_momentum) momentum[next] = m;
+        if (a.update_momentum) a.momentum[next] = m;
+        if (a.update_second_moment) a.second_moment[next] = v;
+      } else if (a.momentum && beta != 0) {
+        const T m = std::fma(beta, a.momentum[next], g);
+        direction = a.options.nesterov ? std::fma(beta, m, g) : m;
+        if (a.update_momentum) a.momentum[next] = m;
       }
-      x_out[next] = std::fma(-rate, direction, x[next]);
+      a.x_out[next] = std::fma(-rate, direction, a.x[next]);
     }
   }
-  for (; next < layout.size(); ++next) x_out[next] = 0;
+  for (; next < a.table.layout->size(); ++next) a.x_out[next] = 0;
 }
 
-template void step_ref(const Layout&, const Options&, const float*, const float*, float*, float*, bool, float*, bool);
-template void step_ref(const Layout&, const Options&, const double*, const double*, double*, double*, bool, double*, bool);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicStep);
 
 }  // namespace skewbench::sgd

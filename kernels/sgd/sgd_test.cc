@@ -16,7 +16,7 @@ namespace skewbench::sgd {
 namespace {
 
 template <class T>
-using Version = void (*)(const Layout&, const Options&, const T*, const T*, T*, T*, bool, T*, bool);
+using Version = void (*)(const BasicStep<T>&);
 
 Layout one_number(TensorKind kind, double lr_multiplier = 1, double decay_multiplier = 1) {
   Layout layout;
@@ -32,13 +32,13 @@ One step_one(Version<double> step, const Layout& layout, const Options& options,
              bool update_momentum = true) {
   std::vector<double> xs(16), gs(16), ms(16), out(16, -7);
   xs[0] = x, gs[0] = gradient, ms[0] = momentum;
-  step(layout, options, xs.data(), gs.data(), ms.data(), out.data(), update_momentum, nullptr, true);
+  step({{&layout}, options, xs.data(), gs.data(), ms.data(), out.data(), update_momentum, nullptr, true});
   for (std::size_t i = 1; i < 16; ++i) EXPECT_EQ(out[i], 0) << "the gap";
   return {out[0], ms[0]};
 }
 
 class Sgd : public testing::TestWithParam<Version<double>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, Sgd, testing::Values(&step_ref<double>, &step_host<double>));
+INSTANTIATE_TEST_SUITE_P(Versions, Sgd, testing::Values(&run_ref<double>, &run_host<double>));
 
 TEST_P(Sgd, HandComputed) {
   const Layout weight = one_number(TensorKind::weight);
@@ -66,7 +66,8 @@ One adam_one(Version<double> step, const Options& options, One at, double gradie
              bool update_second = true) {
   std::vector<double> xs(16), gs(16), ms(16), vs(16);
   xs[0] = at.x, gs[0] = gradient, ms[0] = at.momentum, vs[0] = at.second;
-  step(one_number(TensorKind::weight), options, xs.data(), gs.data(), ms.data(), xs.data(), update_momentum, vs.data(), update_second);
+  const Layout layout = one_number(TensorKind::weight);
+  step({{&layout}, options, xs.data(), gs.data(), ms.data(), xs.data(), update_momentum, vs.data(), update_second});
   return {xs[0], ms[0], vs[0]};
 }
 
@@ -141,10 +142,24 @@ void expect_equal_bits(const Options& options, bool has_momentum, bool update_mo
     }
   std::vector<T> want(size, std::numeric_limits<T>::quiet_NaN()), got = in_place ? x : want;
   std::vector<T> want_momentum = momentum, got_momentum = momentum, want_second = second, got_second = second;
-  step_ref<T>(layout, options, x.data(), gradient.data(), has_momentum ? want_momentum.data() : nullptr, want.data(), update_momentum,
-              is_adam ? want_second.data() : nullptr, update_second);
-  step_host<T>(layout, options, in_place ? got.data() : x.data(), gradient.data(), has_momentum ? got_momentum.data() : nullptr, got.data(),
-               update_momentum, is_adam ? got_second.data() : nullptr, update_second);
+  run_ref(BasicStep<T>{{&layout},
+                       options,
+                       x.data(),
+                       gradient.data(),
+                       has_momentum ? want_momentum.data() : nullptr,
+                       want.data(),
+                       update_momentum,
+                       is_adam ? want_second.data() : nullptr,
+                       update_second});
+  run_host(BasicStep<T>{{&layout},
+                        options,
+                        in_place ? got.data() : x.data(),
+                        gradient.data(),
+                        has_momentum ? got_momentum.data() : nullptr,
+                        got.data(),
+                        update_momentum,
+                        is_adam ? got_second.data() : nullptr,
+                        update_second});
   EXPECT_TRUE(compare_bits(got, want).ok) << compare_bits(got, want).summary;
   EXPECT_TRUE(compare_bits(got_momentum, want_momentum).ok);
   EXPECT_TRUE(compare_bits(got_second, want_second).ok);

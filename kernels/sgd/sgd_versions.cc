@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "kernels/sgd/sgd_in_memory.h"
+#include "kernels/sgd/device_layout.h"
 
 namespace skewbench::sgd {
 namespace {
@@ -30,7 +30,8 @@ device::Array<T> uploaded(const std::vector<T>& values) {
 
 }  // namespace
 
-DeviceLayout::DeviceLayout(const Layout& layout) : size_(layout.size()), parameters_(layout.parameters()), statistics_(0) {
+DeviceLayout::DeviceLayout(const Layout& layout, bool upload)
+    : table_{.layout = &layout, .size = layout.size(), .parameters = layout.parameters()} {
   std::vector<Range> ranges;
   std::vector<Chunk> chunks;
   const auto quads = [](int64_t elements) { return static_cast<int32_t>(std::clamp<int64_t>(elements, 0, kChunk) / 4); };
@@ -39,15 +40,20 @@ DeviceLayout::DeviceLayout(const Layout& layout) : size_(layout.size()), paramet
     const Tensor& tensor = tensors[i];
     const int64_t end = tensor.offset + tensor.length, next = i + 1 < tensors.size() ? tensors[i + 1].offset : layout.size();
     const bool is_statistic = tensor.kind == TensorKind::running_statistic;
-    if (is_statistic) statistics_ += tensor.length;
+    if (is_statistic) table_.statistics += tensor.length;
     ranges.push_back({tensor.offset, end, next, tensor.lr_multiplier, tensor.decay_multiplier, is_statistic});
     for (int64_t begin = tensor.offset; begin < next; begin += kChunk)
       chunks.push_back({begin, static_cast<int32_t>(i), quads(next - begin), quads(end - begin)});
   }
+  if (!upload) return;
   ranges_ = uploaded(ranges);
   chunks_ = uploaded(chunks);
+  table_.ranges = ranges_.data(), table_.range_count = ranges_.size();
+  table_.chunks = chunks_.data(), table_.chunk_count = chunks_.size();
 }
 
 device::Versions<Step> step_versions() { return {"sgd", kStep, {{"chunks", "search"}}}; }
+
+const device::Registered kRegistered(step_versions());
 
 }  // namespace skewbench::sgd

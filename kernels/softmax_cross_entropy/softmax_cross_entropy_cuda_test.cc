@@ -72,8 +72,8 @@ struct Outputs {
 
 Outputs reference(const Inputs& in, bool is_weighted) {
   Outputs out{Floats(in.labels.size()), Floats(in.logits.size())};
-  out.total = loss_and_gradient_ref(in.n, in.classes, in.logits.data(), in.labels.data(), is_weighted ? in.weights.data() : nullptr,
-                                    kNormaliser, out.losses.data(), out.dlogits.data());
+  run_ref(LossAndGradient{in.n, in.classes, in.logits.data(), in.labels.data(), is_weighted ? in.weights.data() : nullptr, kNormaliser,
+                          out.losses.data(), out.dlogits.data(), &out.total});
   return out;
 }
 
@@ -182,7 +182,8 @@ TEST_P(EvaluateCuda, EqualsTheReference) {
     if (!run(GetParam(), in, got)) continue;
     ++taken;
     ASSERT_TRUE(run(GetParam(), in, again));
-    const Evaluation want = evaluate_ref(in.n, in.classes, in.logits.data(), in.labels.data());
+    Evaluation want;
+    run_ref(Evaluate{in.n, in.classes, in.logits.data(), in.labels.data(), &want});
     EXPECT_EQ(got.correct, want.correct);
     EXPECT_EQ(got.correct_top5, want.correct_top5);
     EXPECT_NEAR(got.loss_sum, want.loss_sum, 1e-6 * (want.loss_sum + static_cast<double>(in.n)));
@@ -301,7 +302,7 @@ TEST(SoftmaxCrossEntropyCuda, Refusals) {
     return refusal([&] { device::launch(loss_and_gradient_versions()[version], "loss", arguments, nullptr, nullptr); });
   };
   EXPECT_EQ(refused(0, 0, 3, a.data()), "loss v1 thread_per_sample: 0 samples of 3 classes: sizes must be positive");
-  EXPECT_EQ(refused(0, 1, 1 << 30 | 1, a.data()), "loss v1 thread_per_sample: 1073741825 classes: there may be 268435456");
+  EXPECT_EQ(refused(0, 1, 1 << 30 | 1, a.data()), "loss v1 thread_per_sample: 1073741825 classes: the limit is 268435456");
   EXPECT_EQ(refused(1, int64_t{1} << 31, 4, a.data()), "loss v2 warp_per_sample: 2147483648 samples of 4 classes: too many for a grid");
   EXPECT_EQ(refused(2, 1, 10, a.data()), "loss v3 row_in_registers: 10 classes are not a multiple of 4");
   EXPECT_EQ(refused(2, 1, 1028, a.data()), "loss v3 row_in_registers: 1028 classes: the registers of a warp hold 1024");

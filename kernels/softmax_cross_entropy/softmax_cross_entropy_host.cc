@@ -15,47 +15,46 @@ float maximum(int64_t classes, const float* row) {
 
 }  // namespace
 
-double loss_and_gradient_host(int64_t n, int64_t classes, const float* logits, const int32_t* labels, const float* weights,
-                              double normaliser, float* losses, float* dlogits) {
-  check(n, classes, labels);
+void run_host(const LossAndGradient& a) {
+  check(a.n, a.classes, a.labels);
   double total = 0;
-  for (int64_t i = 0; i < n; ++i) {
-    const float* row = logits + i * classes;
-    float* drow = dlogits + i * classes;
-    const double weight = (weights ? static_cast<double>(weights[i]) : 1.0) / normaliser;
-    const float largest = maximum(classes, row), own = row[labels[i]];
+  for (int64_t i = 0; i < a.n; ++i) {
+    const float* row = a.logits + i * a.classes;
+    float* drow = a.dlogits + i * a.classes;
+    const double weight = (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser;
+    const float largest = maximum(a.classes, row), own = row[a.labels[i]];
     float sum = 0;
-    for (int64_t c = 0; c < classes; ++c) {
+    for (int64_t c = 0; c < a.classes; ++c) {
       drow[c] = std::exp(row[c] - largest);
       sum += drow[c];
     }
     const float loss = std::log(sum) + (largest - own);
     const float scale = static_cast<float>(weight / sum);
-    for (int64_t c = 0; c < classes; ++c) drow[c] *= scale;
-    drow[labels[i]] -= static_cast<float>(weight);
-    losses[i] = loss;
+    for (int64_t c = 0; c < a.classes; ++c) drow[c] *= scale;
+    drow[a.labels[i]] -= static_cast<float>(weight);
+    a.losses[i] = loss;
     total += weight * loss;
   }
-  return total;
+  *a.total = total;
 }
 
-Evaluation evaluate_host(int64_t n, int64_t classes, const float* logits, const int32_t* labels) {
-  check(n, classes, labels);
+void run_host(const Evaluate& a) {
+  check(a.n, a.classes, a.labels);
   Evaluation evaluation;
-  for (int64_t i = 0; i < n; ++i) {
-    const float* row = logits + i * classes;
-    const float largest = maximum(classes, row), own = row[labels[i]];
+  for (int64_t i = 0; i < a.n; ++i) {
+    const float* row = a.logits + i * a.classes;
+    const float largest = maximum(a.classes, row), own = row[a.labels[i]];
     float sum = 0;
     int64_t ahead = 0;  // classes before the label; a NaN takes all five places
-    for (int64_t c = 0; c < classes; ++c) {
+    for (int64_t c = 0; c < a.classes; ++c) {
       sum += std::exp(row[c] - largest);
-      ahead += std::isunordered(row[c], own) ? kTop : c < labels[i] ? row[c] >= own : row[c] > own;
+      ahead += std::isunordered(row[c], own) ? kTop : c < a.labels[i] ? row[c] >= own : row[c] > own;
     }
     evaluation.loss_sum += std::log(sum) + (largest - own);
     evaluation.correct += ahead == 0;
     evaluation.correct_top5 += ahead < kTop;
   }
-  return evaluation;
+  *a.result = evaluation;
 }
 
 }  // namespace skewbench::softmax_cross_entropy

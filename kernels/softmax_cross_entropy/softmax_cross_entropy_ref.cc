@@ -26,47 +26,44 @@ void check(int64_t n, int64_t classes, const int32_t* labels) {
 }
 
 template <class T>
-double loss_and_gradient_ref(int64_t n, int64_t classes, const T* logits, const int32_t* labels, const T* weights, double normaliser,
-                             T* losses, T* dlogits) {
-  check(n, classes, labels);
+void run_ref(const BasicLossAndGradient<T>& a) {
+  check(a.n, a.classes, a.labels);
   double total = 0;
-  for (int64_t i = 0; i < n; ++i) {
-    const T* row = logits + i * classes;
-    const double weight = (weights ? static_cast<double>(weights[i]) : 1.0) / normaliser;
-    const double log_sum = log_sum_exp(classes, row);
-    const double loss = log_sum - row[labels[i]];
-    for (int64_t c = 0; c < classes; ++c) {
+  for (int64_t i = 0; i < a.n; ++i) {
+    const T* row = a.logits + i * a.classes;
+    const double weight = (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser;
+    const double log_sum = log_sum_exp(a.classes, row);
+    const double loss = log_sum - row[a.labels[i]];
+    for (int64_t c = 0; c < a.classes; ++c) {
       const double softmax = std::exp(static_cast<double>(row[c]) - log_sum);
-      dlogits[i * classes + c] = static_cast<T>(weight * (softmax - (c == labels[i] ? 1 : 0)));
+      a.dlogits[i * a.classes + c] = static_cast<T>(weight * (softmax - (c == a.labels[i] ? 1 : 0)));
     }
-    losses[i] = static_cast<T>(loss);
+    a.losses[i] = static_cast<T>(loss);
     total += weight * loss;
   }
-  return total;
+  *a.total = total;
 }
 
 template <class T>
-Evaluation evaluate_ref(int64_t n, int64_t classes, const T* logits, const int32_t* labels) {
-  check(n, classes, labels);
+void run_ref(const BasicEvaluate<T>& a) {
+  check(a.n, a.classes, a.labels);
   Evaluation evaluation;
-  for (int64_t i = 0; i < n; ++i) {
-    const T* row = logits + i * classes;
-    const T own = row[labels[i]];
-    evaluation.loss_sum += log_sum_exp(classes, row) - own;
+  for (int64_t i = 0; i < a.n; ++i) {
+    const T* row = a.logits + i * a.classes;
+    const T own = row[a.labels[i]];
+    evaluation.loss_sum += log_sum_exp(a.classes, row) - own;
     int64_t ahead = 0, numbers = 0;
-    for (int64_t c = 0; c < classes; ++c) {
-      ahead += row[c] > own || (row[c] == own && c < labels[i]);
+    for (int64_t c = 0; c < a.classes; ++c) {
+      ahead += row[c] > own || (row[c] == own && c < a.labels[i]);
       numbers += !std::isnan(row[c]);
     }
-    evaluation.correct += numbers == classes && ahead == 0;
-    evaluation.correct_top5 += numbers == classes && ahead < kTop;
+    evaluation.correct += numbers == a.classes && ahead == 0;
+    evaluation.correct_top5 += numbers == a.classes && ahead < kTop;
   }
-  return evaluation;
+  *a.result = evaluation;
 }
 
-template double loss_and_gradient_ref(int64_t, int64_t, const float*, const int32_t*, const float*, double, float*, float*);
-template double loss_and_gradient_ref(int64_t, int64_t, const double*, const int32_t*, const double*, double, double*, double*);
-template Evaluation evaluate_ref(int64_t, int64_t, const float*, const int32_t*);
-template Evaluation evaluate_ref(int64_t, int64_t, const double*, const int32_t*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicLossAndGradient);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicEvaluate);
 
 }  // namespace skewbench::softmax_cross_entropy

@@ -5,12 +5,12 @@
 namespace skewbench::softmax_cross_entropy {
 namespace {
 
-constexpr int64_t kMostClasses = 1 << 28;  // an int counts five places for each
+constexpr int64_t kMostClasses = 1 << 28;  // five times this must fit into an int
 
 template <class Arguments>
 std::string any(const Arguments& a) {
   if (a.n < 1 || a.classes < 1) return fmt::format("{} samples of {} classes: sizes must be positive", a.n, a.classes);
-  if (a.classes > kMostClasses) return fmt::format("{} classes: there may be {}", a.classes, kMostClasses);
+  if (a.classes > kMostClasses) return fmt::format("{} classes: the limit is {}", a.classes, kMostClasses);
   if (a.n > device::kMostBlocks || product({4, a.n, a.classes}) < 0)
     return fmt::format("{} samples of {} classes: too many for a grid", a.n, a.classes);
   return "";
@@ -27,7 +27,7 @@ std::string quads(const Arguments& a, std::initializer_list<const void*> arrays)
 std::string quads(const LossAndGradient& a) { return quads(a, {a.logits, a.dlogits}); }
 std::string quads(const Evaluate& a) { return quads(a, {a.logits}); }
 
-int64_t losses_and_places(const LossAndGradient&) { return 0; }  // the losses are asked for
+int64_t losses_and_places(const LossAndGradient&) { return 0; }  // the caller provides `losses`
 int64_t losses_and_places(const Evaluate& a) { return 8 * a.n; }
 
 template <class Arguments>
@@ -40,5 +40,7 @@ constexpr device::Preferred kPreferred{{"row_in_registers", "warp_per_sample"}};
 
 device::Versions<LossAndGradient> loss_and_gradient_versions() { return {"loss_and_gradient", kVersions<LossAndGradient>, kPreferred}; }
 device::Versions<Evaluate> evaluate_versions() { return {"evaluate", kVersions<Evaluate>, kPreferred}; }
+
+const device::Registered kRegistered(loss_and_gradient_versions(), evaluate_versions());
 
 }  // namespace skewbench::softmax_cross_entropy

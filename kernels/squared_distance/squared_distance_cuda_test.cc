@@ -27,7 +27,7 @@ void expect_exact(std::span<const int64_t> counts, int limit) {
     for (const int64_t count : counts) {
       const auto a = test_arrays::small_integers<float>(count, limit, 1), b = test_arrays::small_integers<float>(count, limit, 2);
       double want = 0;
-      distance_ref<float>(count, a.data(), b.data(), &want);
+      run_ref(Distance{count, a.data(), b.data(), &want});
       EXPECT_EQ(run(version, a, b), want) << version.idea << ", " << count;
     }
 }
@@ -45,7 +45,7 @@ TEST(SquaredDistanceCuda, AnyNumbersWithinTheBound) {
     for (const int64_t count : {257, 3001}) {
       const auto a = test_arrays::normals<float>(count, 3), b = test_arrays::normals<float>(count, 4);
       double want = 0;
-      distance_ref<float>(count, a.data(), b.data(), &want);
+      run_ref(Distance{count, a.data(), b.data(), &want});
       const double first = run(version, a, b);
       EXPECT_NEAR(first, want, static_cast<double>(count + 30) * 0x1p-53 * want) << version.idea << ", " << count;
       EXPECT_EQ(first, run(version, a, b)) << "two runs";

@@ -3,7 +3,8 @@
 namespace skewbench::squared_distance {
 
 template <class T>
-void distance_ref(int64_t count, const T* a, const T* b, double* out) {
+void run_ref(const BasicDistance<T>& arguments) {
+  const auto [count, a, b, out] = arguments;
   double sum = 0;
   for (int64_t i = 0; i < count; ++i) {
     const double difference = static_cast<double>(a[i]) - static_cast<double>(b[i]);
@@ -12,7 +13,8 @@ void distance_ref(int64_t count, const T* a, const T* b, double* out) {
   *out = sum;
 }
 
-template void distance_ref(int64_t, const float*, const float*, double*);
-template void distance_ref(int64_t, const double*, const double*, double*);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicDistance);
+
+void run_host(const Distance& a) { run_ref(a); }
 
 }  // namespace skewbench::squared_distance

@@ -13,7 +13,7 @@ namespace {
 template <class T>
 double distance_of(const std::vector<T>& a, const std::vector<T>& b) {
   double out = -1;
-  distance<T>(Memory(), std::ssize(a), a.data(), b.data(), &out);
+  run_ref(BasicDistance<T>{std::ssize(a), a.data(), b.data(), &out});
   return out;
 }
 

@@ -1,4 +1,4 @@
-#include "kernels/device/queue.h"
+#include "kernels/device/choice.h"
 #include "kernels/squared_distance/squared_distance.h"
 
 namespace skewbench::squared_distance {
@@ -14,15 +14,6 @@ const device::Version<Distance> kDistance[] = {{1, "block_sums", any, sum_of_eac
 
 device::Versions<Distance> distance_versions() { return {"squared_distance", kDistance, {{"block_sums"}}}; }
 
-template <class T>
-void distance(Memory memory, int64_t count, const T* a, const T* b, double* out) {
-  if constexpr (std::is_same_v<T, float>)
-    return device::run(memory, distance_versions(), {count, a, b, out}, [&] { distance_ref(count, a, b, out); });
-  REQUIRE(!memory.on_device(), "{} doubles on a device: their distance is computed on the host only", count);
-  distance_ref(count, a, b, out);
-}
-
-template void distance(Memory, int64_t, const float*, const float*, double*);
-template void distance(Memory, int64_t, const double*, const double*, double*);
+const device::Registered kRegistered(distance_versions());
 
 }  // namespace skewbench::squared_distance

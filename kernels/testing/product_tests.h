@@ -1,11 +1,6 @@
-// What every CUDA version of a layer's three products must pass: conv2d's and linear's tests. Included by tests only.
+// The tests that every CUDA version of conv2d and linear must pass, in all three directions. Included by tests only.
 //
-// A `Direction` is one product of a layer:
-//   Version, Case, kName      device::Version<Arguments>, a shape, the operation's name in refusals
-//   reference(case, in, extras) -> Array    the product, and the bias gradient behind it where there is one
-//   run(version, case, in, extras, shift, input) -> vector    the same from the device; outputs are `shift` floats off
-//                             their alignment, input(array) makes an input
-// And there are sizes(const Case&) and text(const Case&).
+// A Case has a batch size `n` and a `problem`. The including test defines sizes(const Case&) and text(const Case&).
 #pragma once
 
 #include <functional>
@@ -16,6 +11,7 @@
 
 namespace skewbench::product_tests {
 
+using device::Version;
 using test_arrays::DeviceArray;
 using test_arrays::ExactInput;
 using test_arrays::same_bits;
@@ -55,74 +51,108 @@ struct Extras {
 inline constexpr Extras kExtras[] = {{false, false}, {true, true}, {true, false}, {false, true}};
 inline constexpr Extras kWithBias{true, false};
 
-inline constexpr auto kExact = [](const Array& values) { return ExactInput<float>(values); };
-inline constexpr auto kShifted = [](const Array& values) { return DeviceArray<float>(values, 1); };
-
-template <class Direction>
-std::vector<float> run(const typename Direction::Version& version, const typename Direction::Case& at, const Inputs& in,
-                       Extras extras = kWithBias) {
-  return Direction::run(version, at, in, extras, 0, kExact);
+/// Builds the arguments of any direction from the inputs x, filter, bias and dy.
+template <class Arguments, class Case, class Input>
+Arguments arguments(const Case& at, const Input& x, const Input& filter, const Input& bias, const Input& dy, Extras extras, float* out,
+                    float* dbias) {
+  if constexpr (requires { &Arguments::y; })
+    return {at.problem, at.n, x.data(), filter.data(), extras.bias ? bias.data() : nullptr, out, extras.relu};
+  else if constexpr (requires { &Arguments::dx; }) return {at.problem, at.n, dy.data(), filter.data(), out};
+  else return {at.problem, at.n, x.data(), dy.data(), out, extras.bias ? dbias : nullptr};
 }
 
-template <class Version>
-bool is_tf32(const Version& version) {
+/// Returns the sizes of a direction's output and of its bias gradient, which is 0 if there is none.
+template <class Arguments>
+std::pair<int64_t, int64_t> output_sizes(const Sizes& sizes, Extras extras) {
+  if constexpr (requires { &Arguments::y; }) return {sizes.y, 0};
+  else if constexpr (requires { &Arguments::dx; }) return {sizes.x, 0};
+  else return {sizes.filter, extras.bias ? sizes.k : 0};
+}
+
+/// Returns the reference's output, followed by the bias gradient.
+template <class Arguments, class Case>
+Array reference(const Case& at, const Inputs& in, Extras extras) {
+  const auto [size, biases] = output_sizes<Arguments>(sizes(at), extras);
+  Array out(static_cast<std::size_t>(size + biases));
+  run_ref(arguments<Arguments>(at, in.x, in.filter, in.bias, in.dy, extras, out.data(), out.data() + size));
+  return out;
+}
+
+/// Returns the same from a CUDA version, on arrays that are misaligned by `shift` floats.
+template <int shift = 0, class Arguments, class Case>
+std::vector<float> run(const Version<Arguments>& version, const Case& at, const Inputs& in, Extras extras = kWithBias) {
+  const auto input = [](const Array& values) {
+    if constexpr (shift == 0) return ExactInput<float>(values);
+    else return DeviceArray<float>(values, shift);
+  };
+  const auto [size, biases] = output_sizes<Arguments>(sizes(at), extras);
+  const auto x = input(in.x), filter = input(in.filter), bias = input(in.bias), dy = input(in.dy);
+  DeviceArray<float> out(size, shift), dbias(biases, shift);
+  test_arrays::run_version(version, "product", arguments<Arguments>(at, x, filter, bias, dy, extras, out.data(), dbias.data()));
+  EXPECT_TRUE(x.intact() && filter.intact() && bias.intact() && dy.intact() && out.intact() && dbias.intact());
+  std::vector<float> result = out.download();
+  for (const float value : dbias.download()) result.push_back(value);
+  return result;
+}
+
+template <class Arguments>
+bool is_tf32(const Version<Arguments>& version) {
   return std::string_view(version.idea) == "tf32";
 }
 
 /// In units of epsilon(float) times the sum of magnitudes; 4 is the float32 sum's. 3xtf32 leaves out 2^-22 of a product and rounds
 /// both operands by 2^-22: 3 x 2 epsilon more. tf32 rounds both operands by up to 2^-11: 2^-10 is 8192 epsilon more.
 constexpr double kFloat = 4, kThreeTf32 = kFloat + 6, kTf32 = kFloat + 8192;
-template <class Version>
-double bound_of(const Version& version) {
+template <class Arguments>
+double bound_of(const Version<Arguments>& version) {
   return is_tf32(version) ? kTf32 : std::string_view(version.idea) == "3xtf32" ? kThreeTf32 : kFloat;
 }
 
-template <class Direction>
-void exact_on_integers(const typename Direction::Version& version, std::span<const typename Direction::Case> cases) {
+template <class Arguments, class Case>
+void exact_on_integers(const Version<Arguments>& version, const std::vector<Case>& cases) {
   std::size_t number = 0;
   for (const auto& at : cases) {
     SCOPED_TRACE(text(at));
     const Inputs in = integers(sizes(at));
     const Extras extras = kExtras[number++ % std::size(kExtras)];
-    EXPECT_TRUE(same_numbers(run<Direction>(version, at, in, extras), Direction::reference(at, in, extras)));
+    EXPECT_TRUE(same_numbers(run(version, at, in, extras), reference<Arguments>(at, in, extras)));
   }
 }
 
 /// With a bias or its gradient and without, times ReLU: split and unsplit sums finish in different kernels.
-template <class Direction>
-void exact_with_every_extra(const typename Direction::Version& version, std::span<const typename Direction::Case> cases) {
+template <class Arguments, class Case>
+void exact_with_every_extra(const Version<Arguments>& version, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
     SCOPED_TRACE(text(at));
     const Inputs in = integers(sizes(at));
-    for (const Extras extras : kExtras)
-      EXPECT_TRUE(same_numbers(run<Direction>(version, at, in, extras), Direction::reference(at, in, extras)));
+    for (const Extras extras : kExtras) EXPECT_TRUE(same_numbers(run(version, at, in, extras), reference<Arguments>(at, in, extras)));
   }
 }
 
 /// Numbers of 13 bits have to come through in either operand; 11 bits are all that tf32 has.
-template <class Direction>
-void exact_on_thirteen_bits(const typename Direction::Version& version, const typename Direction::Case& at) {
+template <class Arguments, class Case>
+void exact_on_thirteen_bits(const Version<Arguments>& version, const Case& at) {
   int exact = 0;
   for (const Limits& limits : {Limits{8191, 1, 1}, Limits{1, 8191, 1}, Limits{1, 1, 8191}}) {
     const Inputs in = integers(sizes(at), limits);
-    exact += bool(same_numbers(run<Direction>(version, at, in), Direction::reference(at, in, kWithBias)));
+    exact += bool(same_numbers(run(version, at, in), reference<Arguments>(at, in, kWithBias)));
   }
   EXPECT_EQ(exact, is_tf32(version) ? 1 : 3);  // one of the three is no operand of this direction
 }
 
-template <class Direction>
-void exact_on_unaligned(const typename Direction::Version& version, const typename Direction::Case& at) {
+template <class Arguments, class Case>
+void exact_on_unaligned(const Version<Arguments>& version, const Case& at) {
   const Inputs in = integers(sizes(at));
-  EXPECT_TRUE(same_numbers(Direction::run(version, at, in, {true, true}, 1, kShifted), Direction::reference(at, in, {true, true})));
+  EXPECT_TRUE(same_numbers(run<1>(version, at, in, {true, true}), reference<Arguments>(at, in, {true, true})));
 }
 
-template <class Direction>
-void within_bound_and_twice_the_same(const typename Direction::Version& version, std::span<const typename Direction::Case> cases) {
+template <class Arguments, class Case>
+void within_bound_and_twice_the_same(const Version<Arguments>& version, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
     SCOPED_TRACE(text(at));
     const Inputs in = randoms(sizes(at));
-    const auto got = run<Direction>(version, at, in), again = run<Direction>(version, at, in);
-    const Array want = Direction::reference(at, in, kWithBias), magnitude = Direction::reference(at, magnitudes(in), kWithBias);
+    const auto got = run(version, at, in), again = run(version, at, in);
+    const Array want = reference<Arguments>(at, in, kWithBias), magnitude = reference<Arguments>(at, magnitudes(in), kWithBias);
     EXPECT_TRUE(within(got, want, magnitude, bound_of(version)));
     EXPECT_TRUE(same_bits(again, got));
     if (is_tf32(version)) {  // or its wider bound would not be needed
@@ -132,14 +162,14 @@ void within_bound_and_twice_the_same(const typename Direction::Version& version,
 }
 
 /// Of cuDNN; skips where there is none, with the reason. Which shapes it takes is its own affair, but some it must.
-template <class Direction>
-void vendor_is_exact_on_integers(const typename Direction::Version* vendor, std::span<const typename Direction::Case> cases) {
+template <class Arguments, class Case>
+void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::vector<Case>& cases) {
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) GTEST_SKIP() << reason;
   int taken = 0;
   for (const auto& at : cases) {
     const Inputs in = integers(sizes(at));
     for (const Extras extras : kExtras) try {
-        EXPECT_TRUE(same_numbers(run<Direction>(*vendor, at, in, extras), Direction::reference(at, in, extras))) << text(at);
+        EXPECT_TRUE(same_numbers(run(*vendor, at, in, extras), reference<Arguments>(at, in, extras))) << text(at);
         ++taken;
       } catch (const device::NotTaken& refusal) {
         fmt::print("{}: {}\n", text(at), refusal.what());
@@ -150,26 +180,25 @@ void vendor_is_exact_on_integers(const typename Direction::Version* vendor, std:
 
 /// A NaN arrives where the reference has one and nowhere else: nothing behind the end of a sum may be read into it, not even
 /// times zero. For shapes without padding, since a tap on the padding does multiply zero.
-template <class Direction>
-void nan_arrives(const typename Direction::Version& version, const typename Direction::Case& at, Array Inputs::* operand) {
+template <class Arguments, class Case>
+void nan_arrives(const Version<Arguments>& version, const Case& at, Array Inputs::* operand) {
   const Inputs clean = integers(sizes(at));
   for (std::size_t position = 0; position < (clean.*operand).size(); position += 9) {
     SCOPED_TRACE(fmt::format("NaN at {}", position));
     Inputs in = clean;
     (in.*operand)[position] = std::nanf("");
-    const auto got = run<Direction>(version, at, in, {false, true});
-    const Array want = Direction::reference(at, in, {false, true});
+    const auto got = run(version, at, in, {false, true});
+    const Array want = reference<Arguments>(at, in, {false, true});
     for (std::size_t i = 0; i < want.size(); ++i) ASSERT_TRUE(std::isnan(want[i]) ? std::isnan(got[i]) : got[i] == want[i]) << i;
   }
 }
 
 /// Asynchronous copies change when a sum's terms are loaded, not their order.
-template <class Direction>
-void same_sums(const typename Direction::Version& one, const typename Direction::Version& other,
-               std::span<const typename Direction::Case> cases) {
+template <class Arguments, class Case>
+void same_sums(const Version<Arguments>& one, const Version<Arguments>& other, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
     const Inputs in = randoms(sizes(at));
-    EXPECT_TRUE(same_bits(run<Direction>(one, at, in), run<Direction>(other, at, in))) << text(at);
+    EXPECT_TRUE(same_bits(run(one, at, in), run(other, at, in))) << text(at);
   }
 }
 
@@ -185,8 +214,8 @@ struct Shapes {
 
 /// Tests of one direction: its versions alone, beside each other, and the vendor's. A NaN is put into the first operand in every unpadded
 /// shape, into the others in the first one. For static objects, as what TEST makes are.
-template <class Direction, class Arguments>
-bool add_tests(const std::string& suite, const device::Versions<Arguments>& versions, const Shapes<typename Direction::Case>& shapes,
+template <class Arguments, class Case>
+bool add_tests(const std::string& suite, const device::Versions<Arguments>& versions, const Shapes<Case>& shapes,
                const std::vector<Array Inputs::*>& operands) {
   struct Made : ::testing::Test {
     explicit Made(std::function<void()> test) : body(std::move(test)) {}
@@ -201,24 +230,23 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
   };
   for (const auto& version : versions) {
     const std::string name = fmt::format("/v{}_{}", version.number, version.idea);
-    add("ExactOnIntegers" + name, [=] { exact_on_integers<Direction>(version, shapes.all); });
-    add("ExactWithEveryExtra" + name, [=] { exact_with_every_extra<Direction>(version, shapes.extra); });
-    add("ExactOnThirteenBits" + name, [=] { exact_on_thirteen_bits<Direction>(version, shapes.quads); });
-    add("ExactOnUnalignedArrays" + name, [=] { exact_on_unaligned<Direction>(version, shapes.quads); });
-    add("WithinBoundAndTwiceTheSame" + name, [=] { within_bound_and_twice_the_same<Direction>(version, shapes.random); });
+    add("ExactOnIntegers" + name, [=] { exact_on_integers(version, shapes.all); });
+    add("ExactWithEveryExtra" + name, [=] { exact_with_every_extra(version, shapes.extra); });
+    add("ExactOnThirteenBits" + name, [=] { exact_on_thirteen_bits(version, shapes.quads); });
+    add("ExactOnUnalignedArrays" + name, [=] { exact_on_unaligned(version, shapes.quads); });
+    add("WithinBoundAndTwiceTheSame" + name, [=] { within_bound_and_twice_the_same(version, shapes.random); });
     add("ANaNArrives" + name, [=] {
-      for (const auto& at : shapes.unpadded) nan_arrives<Direction>(version, at, operands[0]);
-      for (std::size_t i = 1; i < operands.size(); ++i) nan_arrives<Direction>(version, shapes.unpadded[0], operands[i]);
+      for (const auto& at : shapes.unpadded) nan_arrives(version, at, operands[0]);
+      for (std::size_t i = 1; i < operands.size(); ++i) nan_arrives(version, shapes.unpadded[0], operands[i]);
     });
   }
   add("DirectStridesOverItsOutputs", [=] {
     const test_arrays::FewBlocks one(1);
-    exact_with_every_extra<Direction>(device::find_version(versions, "direct"), {&shapes.turns, 1});
+    exact_with_every_extra(device::find_version(versions, "direct"), std::vector<Case>{shapes.turns});
   });
-  add("AsyncCopiesSumInTheOrderOfRegisterTiles", [=] {
-    same_sums<Direction>(device::find_version(versions, "async_copies"), device::find_version(versions, "register_tiles"), shapes.random);
-  });
-  add("TheVendorIsExactOnIntegers", [=] { vendor_is_exact_on_integers<Direction>(versions.vendor(), shapes.all); });
+  add("AsyncCopiesSumInTheOrderOfRegisterTiles",
+      [=] { same_sums(device::find_version(versions, "async_copies"), device::find_version(versions, "register_tiles"), shapes.random); });
+  add("TheVendorIsExactOnIntegers", [=] { vendor_is_exact_on_integers(versions.vendor(), shapes.all); });
   return true;
 }
 

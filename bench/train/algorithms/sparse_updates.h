@@ -53,7 +53,7 @@ class SparseUpdates {
       if (part.is_whole) continue;
       const quantize::Sparse problem{part.count, part.k};
       if constexpr (std::is_same_v<T, float>) {
-        quantize::run(memory_, quantize::TopK{problem, v + part.offset, indices});
+        device::run(memory_, quantize::TopK{problem, v + part.offset, indices});
       } else {
         const std::vector<float> rounded(v + part.offset, v + part.offset + part.count);
         quantize::run_host(quantize::TopK{problem, rounded.data(), indices});
@@ -117,7 +117,7 @@ class SparseUpdates {
   };
   template <class Arguments>
   void run(const Arguments& arguments) {
-    if constexpr (std::is_same_v<T, float>) quantize::run(memory_, arguments);
+    if constexpr (std::is_same_v<T, float>) device::run(memory_, arguments);
     else quantize::run_host(arguments);  // doubles are always on the host
   }
   void mix(std::initializer_list<mix::Input<T>> inputs, int64_t count, T* out) {

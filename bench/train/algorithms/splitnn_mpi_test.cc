@@ -27,8 +27,14 @@ std::vector<float> train_unsplit(const Settings& settings, const CaseData& data)
     task->loss_and_gradient(x.data(), feed.draw(turn % kWorkers, kBatch), gradient.data());
     sgd::Options optimizer{.lr = settings.hyper.lr, .momentum = settings.hyper.momentum, .weight_decay = settings.hyper.weight_decay};
     optimizer.correct_moments(turn);
-    sgd::step_host<float>(layout, optimizer, x.data(), gradient.data(), momentum.data(), x.data(), true,
-                          settings.hyper.is_adam ? second_moment.data() : nullptr);
+    run_host(sgd::Step{{&layout},
+                       optimizer,
+                       x.data(),
+                       gradient.data(),
+                       momentum.data(),
+                       x.data(),
+                       true,
+                       settings.hyper.is_adam ? second_moment.data() : nullptr});
   }
   return x;
 }

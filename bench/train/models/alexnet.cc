@@ -1,16 +1,16 @@
 // The AlexNet of "The Non-IID Data Quagmire of Decentralized Machine Learning" (ICML 2020) for 32x32 images: 765,738 parameters.
 //
-// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/alexnet_train_val.prototxt.template. Weights start as Caffe's xavier,
-// uniform in +-sqrt(3 / inputs), but those of the last layer at 0; biases at 0, and all but the last learn twice as fast.
-// It has no norm. With one, that is this suite's own: behind every convolution, which then has no bias.
+// Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/alexnet_train_val.prototxt.template. Weights use Caffe's Xavier
+// initialisation, uniform in +-sqrt(3 / inputs). The last layer and all biases start at 0. All biases but the last have twice the
+// learning rate. The source has no norm; here --norm adds one after every convolution, in place of its bias.
 #include <cmath>
 
 #include "bench/train/models/models.h"
 
 namespace skewbench::train {
+namespace {
 
-Architecture alexnet(const ModelOptions& options) {
-  Architecture net(options.input, options.norm, options.groups, options.frozen_statistics);
+void alexnet(Architecture& net, int classes) {
   const auto xavier = [](int64_t inputs) { return Initial{Initial::uniform, std::sqrt(3.0 / static_cast<double>(inputs))}; };
   int at = 0, number = 0;
   const auto conv = [&](int64_t channels, int64_t size) {
@@ -35,9 +35,12 @@ Architecture alexnet(const ModelOptions& options) {
   pool("pool3");
   at = net.linear("ip1", at, {.outputs = 512, .relu = true, .initial = xavier(net.shape(at).size()), .bias_multipliers = {.lr = 2}});
   at = net.dropout("dropout", at, 0.5);
-  net.linear("ip2", at, {.outputs = options.classes});
-  net.finish();
-  return net;
+  net.linear("ip2", at, {.outputs = classes});
 }
 
+const RegisteredModel kAlexnet({"alexnet",
+                                "five small convolutions and two linear layers with dropout, as in the quagmire paper; needs 12x12 pixels",
+                                alexnet});
+
+}  // namespace
 }  // namespace skewbench::train

@@ -1,94 +1,92 @@
-// The execution of one layer on a batch, and what else of a set of kernels a network uses: what network.h runs.
+// The interface between a network and its layers. layers.cc and norms.cc implement it.
 #pragma once
 
-#include <cstdint>
 #include <memory>
 
 #include "bench/train/models/architecture.h"
-#include "kernels/augment/augment.h"
-#include "kernels/device/memory.h"
-#include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
+#include "kernels/device/queue.h"
 
 namespace skewbench::train {
 
-enum class Kernels { host, ref };  ///< the host's production kernels, or plain loops
+enum class Kernels { host, ref };  ///< the optimised CPU kernels, or the references
 
-/// What a forward pass is for, and where its samples stand in the run: that names what layers draw by chance, so it is the same on any
-/// number of ranks and wherever a batch is cut up.
-struct Pass {
-  bool is_evaluation = false;
-  int worker = 0;       ///< who drew the samples
-  int64_t before = 0;   ///< how many it had drawn before the first of them
-  double progress = 0;  ///< how much of the run is over, in [0, 1]
+/// Selects the implementation of every operation: reference, host or device.
+struct Backend {
+  Backend(Kernels kernels) : is_reference(kernels == Kernels::ref) {}
+  Backend(device::Queue& queue) : memory(queue) {}  ///< the queue must outlive the network
+
+  template <class Arguments>
+  void run(const Arguments& arguments) const {
+    if (is_reference) run_ref(arguments);
+    else device::run(memory, arguments);
+  }
+  template <class T>
+  void copy(T* to, const T* from, int64_t count) const {
+    memory.copy(to, from, count * int64_t{sizeof(T)});
+  }
+
+  Memory memory;  ///< holds parameters, gradients and activations
+  bool is_reference = false;
 };
 
-/// A layer keeps what its kernels need from one call to the next (plans, laid-out filters, statistics of the batch),
-/// nothing of a worker: set_parameters() replaces all of it. All arrays lie in the memory of its kernels. T = double has
-/// Kernels::ref only and serves the gradient tests.
+/// The position of a forward pass in the run. It keys the layers' random numbers, so they do not depend on ranks or micro-batches.
+struct Pass {
+  bool is_evaluation = false;
+  int worker = 0;
+  int64_t before = 0;   ///< samples that the worker has drawn before these
+  double progress = 0;  ///< completed fraction of the run
+};
+
+/// The arrays of one forward or backward call on n samples, in the backend's memory.
+template <class T>
+struct LayerCall {
+  int64_t n;
+  const T* parameters;  ///< the whole flat vector
+  const T* x;
+  const T* residual;  ///< the second input, or null
+  T* y;               ///< overlaps neither input
+
+  // Backward only.
+  T* dy = nullptr;         ///< may be overwritten
+  T* dx = nullptr;         ///< null if not needed; may alias dy if gradient_in_place()
+  T* dresidual = nullptr;  ///< null without a second input
+  T* gradient = nullptr;   ///< the whole flat vector; the layer overwrites its own tensors
+};
+
+/// A layer holds only caches and what backward() needs from forward(), so all workers of a rank can share it.
 template <class T>
 class Layer {
  public:
   virtual ~Layer() = default;
-
-  /// Views into a flat vector that stays valid and unchanged until the next call.
-  virtual void set_parameters(const T* parameters) = 0;
-
-  /// n samples; residual is null for layers without one. y overlaps neither.
-  virtual void forward(int64_t n, const T* x, const T* residual, T* y, Pass pass) = 0;
-
-  /// After forward() in training on the same x and y. dy [n, output] may be overwritten. dx is overwritten, or null when
-  /// it is not wanted; with gradient_in_place() it may be dy. dresidual is null for layers without one. The layer's
-  /// range of the flat vector `gradient` is overwritten.
-  virtual void backward(int64_t n, const T* x, const T* y, T* dy, T* dx, T* dresidual, T* gradient) = 0;
-
+  virtual void forward(const LayerCall<T>& call, const Pass& pass) = 0;
+  virtual void backward(const LayerCall<T>& call) = 0;  ///< follows a training forward() on the same x and y
+  virtual void parameters_changed() {}                  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
 };
 
-/// `count` samples: images [count, h, w, c], labels [count], weights [count] or null for all 1, changes [count] that a device
-/// is to make to the images, or null; worker and before as in Pass.
-template <class T>
-struct LabelledImages {
-  int64_t count;
-  const uint8_t* images;
-  const int32_t* labels;
-  const T* weights;
-  const augment::Change* changes = nullptr;
-  augment::Problem change{};  ///< what `changes` are made to
-  int worker = 0;
-  int64_t before = 0;
+/// The second base class of every layer: its backend and its place in the network.
+struct LayerContext : Backend {
+  LayerContext(const Backend& backend, const Architecture& network, const LayerNode& own_node)
+      : Backend(backend), architecture(network), node(own_node), shape(network.shape(own_node.output)) {}
 
-  int64_t image_bytes(const Shape& image) const { return changes ? change.bytes_in() : image.size(); }
+  /// Returns tensor `index` of a flat vector, or null for index -1.
+  template <class T>
+  T* tensor(T* vector, int index) const {
+    return index < 0 ? nullptr : vector + architecture.layout().tensor(index).offset;
+  }
+
+  const Architecture& architecture;
+  const LayerNode& node;
+  const Shape shape;  ///< output shape
 };
 
-/// A set of kernels as a network uses it. Its memory holds parameters, gradients and activations. Where that is a device's,
-/// calls enqueue: what they add to `loss` and `sums` is there after settle(), and both must live until then.
-template <class T>
-class NetworkKernels {
- public:
-  virtual ~NetworkKernels() = default;
+template <template <class> class Class, class T>
+std::unique_ptr<Layer<T>> construct_layer(const Backend& backend, const Architecture& architecture, const LayerNode& node) {
+  return std::make_unique<Class<T>>(backend, architecture, node);
+}
 
-  virtual Memory memory() const = 0;
-  /// How many samples are taken at a time where a batch may be cut up.
-  virtual int64_t samples_at_once(const Architecture& architecture) const = 0;
-  virtual std::unique_ptr<Layer<T>> make_layer(const Architecture& architecture, const LayerNode& node) = 0;
-
-  /// Host arrays -> where kernels read them, valid until the next call. Refuses labels outside [0, classes).
-  virtual LabelledImages<T> stage(const LabelledImages<T>& samples, const Shape& image, int64_t classes) = 0;
-
-  // As the kernels of those names, all arrays staged or in memory().
-  virtual void image_to_real(int64_t pixels, int64_t channels, const uint8_t* images, const T* mean, const T* scale, T* out) = 0;
-  virtual void add(int64_t count, const T* a, const T* b, T* out) = 0;
-  virtual void loss_and_gradient(const LabelledImages<T>& samples, int64_t classes, const T* logits, double normaliser, T* losses,
-                                 T* dlogits, double& loss) = 0;
-  virtual void evaluate(const LabelledImages<T>& samples, int64_t classes, const T* logits, softmax_cross_entropy::Evaluation& sums) = 0;
-  virtual void settle() = 0;
-};
-
-/// On the host.
-template <class T>
-std::unique_ptr<NetworkKernels<T>> make_kernels(Kernels kernels);
-
-/// On the device, in the order of its queue, which must outlive them.
-std::unique_ptr<NetworkKernels<float>> make_device_kernels(device::Queue& queue);
+/// What Architecture::add_node() takes to instantiate a layer class.
+template <template <class> class Class>
+inline constexpr LayerFactory kFactory{construct_layer<Class, float>, construct_layer<Class, double>};
 
 }  // namespace skewbench::train

@@ -5,16 +5,16 @@
 //   none         conv1 - max pool - ReLU - LRN;  conv2 - ReLU - average pool - LRN;  conv3 - ReLU - average pool;  linear
 //   batch, group conv1 - max pool - norm - ReLU; conv2 - norm - ReLU - average pool; conv3 - norm - ReLU - average pool;
 //                linear; convolutions without bias, norms without scale and shift, two groups
-// The response norm is across 3 channels (norm_region is commented out there, and that is Caffe's default), alpha 5e-5,
-// beta 0.75. Multipliers of `none`: biases of conv1, conv2 and the linear layer learn twice as fast, the linear weights
-// decay 250 times as much and its bias not at all. Of the norm variants: only that the linear bias does not decay.
+// The response norm spans 3 channels (Caffe's default; the source comments out norm_region), with alpha 5e-5 and beta 0.75. The linear
+// bias never decays. With `none`, the biases of conv1, conv2 and the linear layer also have twice the learning rate, and the linear
+// weights have 250 times the weight decay.
 #include "bench/train/models/models.h"
 
 namespace skewbench::train {
+namespace {
 
-Architecture lenet(const ModelOptions& options) {
-  Architecture net(options.input, options.norm, options.groups, options.frozen_statistics);
-  const bool response = options.norm == Norm::none;
+void lenet(Architecture& net, int classes) {
+  const bool response = !net.has_norm();
   auto conv = [&](const char* name, int input, int64_t channels, double deviation, bool relu, double bias_lr) {
     return net.conv(name, input,
                     {.channels = channels,
@@ -42,13 +42,15 @@ Architecture lenet(const ModelOptions& options) {
   if (!response) at = norm("norm3", at);
   at = pool("pool3", at, pooling::Kind::average);
   net.linear("ip1", at,
-             {.outputs = options.classes,
+             {.outputs = classes,
               .initial = {Initial::normal, 0.01},
               .weight_multipliers = {.decay = response ? 250.0 : 1.0},
               .bias_multipliers = {.lr = response ? 2.0 : 1.0, .decay = 0}});
-  net.micro_batch = 8;  // measured: 16 are 1 % faster and 2 are 10 % slower
-  net.finish();
-  return net;
+  net.micro_batch = 8;  // measured: 16 is 1 % faster and 2 is 10 % slower
 }
 
+const RegisteredModel kLenet(
+    {"lenet", "three 5x5 convolutions and a linear layer, as in the non-IID quagmire paper; norm none selects its response norm", lenet});
+
+}  // namespace
 }  // namespace skewbench::train

@@ -8,20 +8,18 @@
 #include <cmath>
 
 #include "bench/train/models/models.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 namespace {
 
-Architecture lenet5_padded_by(int64_t padding, const ModelOptions& options) {
+void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
   const int64_t least = 16 - 2 * padding;
-  REQUIRE(std::min(options.input.h, options.input.w) >= least, "images of {}x{} are too small for this network: it needs {}x{} pixels",
-          options.input.h, options.input.w, least, least);
-  Architecture net(options.input, options.norm, options.groups, options.frozen_statistics);
+  REQUIRE(std::min(net.shape(0).h, net.shape(0).w) >= least, "images of {}x{} are too small for this network: it needs {}x{} pixels",
+          net.shape(0).h, net.shape(0).w, least, least);
   auto uniform = [](int64_t inputs) { return Initial{Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))}; };
   auto stage = [&](const std::string& name, int at, int64_t channels, int64_t pad) {
     const Initial initial = uniform(25 * net.shape(at).c);
-    const bool has_norm = options.norm != Norm::none;
+    const bool has_norm = net.has_norm();
     at = net.conv_norm(name, at,
                        {.channels = channels, .size = 5, .pad = pad, .relu = has_norm, .initial = initial, .initial_bias = initial});
     at = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 2, .stride = 2});
@@ -36,14 +34,14 @@ Architecture lenet5_padded_by(int64_t padding, const ModelOptions& options) {
   at = stage("stage2", at, 16, 0);
   at = linear("hidden1", at, 120, true);
   at = linear("hidden2", at, 84, true);
-  linear("output", at, options.classes, false);
-  net.finish();
-  return net;
+  linear("output", at, classes, false);
 }
 
+const RegisteredModel kLenet5({"lenet5",
+                               "LeNet-5: convolutions of 6 and 16 channels, three linear layers; with norm none as in the DPA paper",
+                               [](Architecture& net, int classes) { lenet5_padded_by(2, net, classes); }});
+const RegisteredModel kLenet5Unpadded({"lenet5_unpadded", "LeNet-5 without padding; with norm none as in benchmarks of federated averaging",
+                                       [](Architecture& net, int classes) { lenet5_padded_by(0, net, classes); }});
+
 }  // namespace
-
-Architecture lenet5(const ModelOptions& options) { return lenet5_padded_by(2, options); }
-Architecture lenet5_unpadded(const ModelOptions& options) { return lenet5_padded_by(0, options); }
-
 }  // namespace skewbench::train

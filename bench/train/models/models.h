@@ -1,7 +1,6 @@
-// The models, in one table: a new one is a file that describes it and a line in models.cc.
+// The table of models. Each model registers itself from its own file, so adding one changes no other source.
 #pragma once
 
-#include <memory>
 #include <string>
 #include <vector>
 
@@ -10,51 +9,34 @@
 
 namespace skewbench::train {
 
-/// What a user can choose about a model.
+/// The user's choices for a model.
 struct ModelOptions {
-  Shape input;  ///< of one image
+  Shape input;  ///< shape of one image
   int classes = 10;
-  Norm norm = Norm::group;
-  int64_t groups = 2;  ///< of every group norm
+  std::string norm = "group";
+  int64_t groups = 2;  ///< groups per group norm
   bool frozen_statistics = false;
-  uint64_t seed = 0;       ///< of dropout
-  double run_samples = 0;  ///< that a worker draws in the whole run; 0: unknown
+  uint64_t seed = 0;       ///< seed of dropout
+  double run_samples = 0;  ///< samples per worker in the whole run, for scheduled layers; 0: no schedule
 };
 
-// Each describes its network, or refuses options that make none in one sentence.
-Architecture lenet(const ModelOptions& options);
-Architecture lenet5(const ModelOptions& options);
-Architecture lenet5_unpadded(const ModelOptions& options);
-Architecture alexnet(const ModelOptions& options);
-Architecture googlenet(const ModelOptions& options);
-Architecture vgg11(const ModelOptions& options);
-Architecture vgg11_half(const ModelOptions& options);
-Architecture vgg19(const ModelOptions& options);
-Architecture resnet20(const ModelOptions& options);
-Architecture resnet18(const ModelOptions& options);
-Architecture resnet50(const ModelOptions& options);
-Architecture resnet152(const ModelOptions& options);
-Architecture mlp(const ModelOptions& options);
-Architecture logistic(const ModelOptions& options);
+struct Model {
+  std::string name, sentence;
+  void (*describe)(Architecture& net, int classes);  ///< appends the layers in forward order
+  bool has_norms = true;                             ///< false: accepts only `--norm none`
+  std::string file{};                                ///< name of the source file, set on registration
+};
 
-/// Names and sentences, as `--list` prints them.
+/// A static object that adds a model to the table.
+struct RegisteredModel {
+  explicit RegisteredModel(Model model, const std::string& path = __builtin_FILE());
+};
+
+const std::vector<Model>& model_table();           ///< sorted by name
+const Model& find_model(const std::string& name);  ///< throws for an unknown name
 std::vector<Named> list_models();
 
-/// Whether a model has places for norms; the others take `none` only. Refuses an unknown name.
-bool has_norms(const std::string& name);
-
-/// Refuses an unknown name (with the nearest), classes < 2 and what the model itself refuses.
+/// Throws for an unknown model or norm, fewer than 2 classes, or options that the model does not support.
 Architecture make_architecture(const std::string& name, const ModelOptions& options);
-
-// The operations of training on a device: what `--kernels` and `--list` name, and whose versions the tests walk.
-
-/// An operation by its name, with the ideas of its versions in order; has_vendor: the vendor's library has it, too.
-struct DeviceOperation {
-  std::string name;
-  std::vector<std::string> ideas;
-  bool has_vendor = false;
-};
-
-std::vector<DeviceOperation> device_operations();
 
 }  // namespace skewbench::train

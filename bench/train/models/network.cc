@@ -8,35 +8,40 @@
 #include <tuple>
 #include <utility>
 
-#include "kernels/base/error.h"
+#include "bench/train/models/device_transfers.h"
+#include "kernels/elementwise/elementwise.h"
 
 namespace skewbench::train {
 namespace {
 
-// Test samples at a time where their number changes the result: as in epfml/quasi-global-momentum.
+// The evaluation batch size of epfml/quasi-global-momentum, for norms whose result depends on it.
 constexpr int64_t kCoupledEvaluation = 32;
+
+// A GPU needs large micro-batches: 256 samples, or as many as fit into 8 GiB of activations.
+constexpr int64_t kDeviceMicroBatch = 256, kDeviceActivationBytes = int64_t{8} << 30;
 
 double now() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
 
 }  // namespace
 
-// A layer, and where the gradients of its activations are when backward reaches it (-1: there is none).
+// A layer and the slots that hold the gradients of its activations (-1: none).
 template <class T>
 struct BasicNetwork<T>::Node {
   LayerNode node;
   std::unique_ptr<Layer<T>> layer;
+  const T* parameters = nullptr;
   struct Target {
-    int slot = -1;  // where the layer writes
-    int sum = -1;   // where a gradient of the same activation is already: add to it
+    int slot = -1;  // the layer writes here
+    int sum = -1;   // an earlier gradient of the same activation, to accumulate into
   };
   int output = -1;
   Target input = {}, residual = {};
-  int64_t begin = 0, end = 0;  // of its gradient, where it keeps nothing of a batch and may take it in parts; else 0
+  int64_t begin = 0, end = 0;  // range of its parameters if the layer can run on parts of a batch; otherwise 0
 };
 
 template <class T>
-BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, std::unique_ptr<NetworkKernels<T>> kernels)
-    : architecture_(std::move(architecture)), kernels_(std::move(kernels)), mean_(memory(), std::ssize(transform.mean)),
+BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, Backend backend, int threads)
+    : architecture_(std::move(architecture)), backend_(backend), mean_(memory(), std::ssize(transform.mean)),
       scale_(memory(), std::ssize(transform.scale)), losses_(memory()), auxiliary_losses_(memory()), part_(memory()),
       seconds_(architecture_.nodes().size()) {
   const int64_t channels = mean_.size() == architecture_.shape(0).size() ? mean_.size() : architecture_.shape(0).c;
@@ -46,9 +51,12 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
     const std::vector<T> converted(values->begin(), values->end());
     memory().upload(buffer->data(), converted.data(), channels * static_cast<int64_t>(sizeof(T)));
   }
-  architecture_.micro_batch = kernels_->samples_at_once(architecture_);
+  if (memory().on_device()) {
+    transfers_ = std::make_unique<DeviceTransfers<T>>(memory());
+    architecture_.micro_batch = std::clamp<int64_t>(kDeviceActivationBytes / (4 * architecture_.activation_size()), 1, kDeviceMicroBatch);
+  }
   for (const LayerNode& node : architecture_.nodes()) {
-    Node& made = nodes_.emplace_back(Node{node, kernels_->make_layer(architecture_, node)});
+    Node& made = nodes_.emplace_back(Node{node, std::get<MakeLayer<T>>(node.factory)(backend_, architecture_, node)});
     const auto find_gradient = [&](const auto& layer) {
       if constexpr (requires { layer.weight; }) {
         const Tensor &weight = layout().tensors()[static_cast<std::size_t>(layer.weight)],
@@ -61,21 +69,16 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
   for (int i = 0; i < architecture_.activations(); ++i) activations_.emplace_back(memory());
   plan_gradients();
   for (std::size_t i = 0; i < slot_sizes_.size(); ++i) slots_.emplace_back(memory());
-}
-
-template <class T>
-BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, Kernels kernels, int threads)
-    : BasicNetwork(architecture, transform, make_kernels<T>(kernels)) {
-  for (int i = 1; i < threads; ++i) others_.push_back(std::make_unique<BasicNetwork>(architecture, transform, kernels));
+  for (int i = 1; i < threads; ++i) replicas_.push_back(std::make_unique<BasicNetwork>(architecture_, transform, backend));
 }
 
 template <class T>
 BasicNetwork<T>::~BasicNetwork() = default;
 
-// Walks backward once and gives each gradient a slot, the one freed last first: it is still in the cache.
+// Assigns a slot to each activation gradient. It reuses the most recently freed slot, which is still in the cache.
 template <class T>
 void BasicNetwork<T>::plan_gradients() {
-  std::vector<int> free, of_activation(static_cast<std::size_t>(architecture_.activations()), -1);
+  std::vector<int> free, slot_by_activation(static_cast<std::size_t>(architecture_.activations()), -1);
   auto size_of = [&](int activation) { return architecture_.shape(activation).size(); };
   auto take = [&](int activation) {
     if (free.empty()) {
@@ -88,7 +91,7 @@ void BasicNetwork<T>::plan_gradients() {
     size = std::max(size, size_of(activation));
     return taken;
   };
-  auto slot_of = [&](int activation) -> int& { return of_activation[static_cast<std::size_t>(activation)]; };
+  auto slot_of = [&](int activation) -> int& { return slot_by_activation[static_cast<std::size_t>(activation)]; };
   auto target = [&](int activation) -> typename Node::Target {
     if (activation <= 0) return {};  // no residual, or the images
     const int taken = take(activation);
@@ -126,43 +129,76 @@ void BasicNetwork<T>::reserve(int64_t samples) {
 
 template <class T>
 void BasicNetwork<T>::set_micro_batch(int64_t samples) {
-  REQUIRE(samples >= 1, "a micro-batch of {} samples: it must be positive", samples);
+  REQUIRE(samples >= 1, "the micro-batch size must be positive, got {}", samples);
   architecture_.micro_batch = samples;
-  for (const auto& other : others_) other->set_micro_batch(samples);
+  for (const auto& other : replicas_) other->set_micro_batch(samples);
 }
 
 template <class T>
-void BasicNetwork<T>::set_parameters(const T* parameters, Layers of) {
-  for (std::size_t i = of.begin; i < of.end; ++i) nodes_[i].layer->set_parameters(parameters);
-  for (const auto& other : others_) other->set_parameters(parameters, of);
+void BasicNetwork<T>::set_parameters(const T* parameters, Layers layers) {
+  for (std::size_t i = layers.begin; i < layers.end; ++i) {
+    nodes_[i].parameters = parameters;
+    nodes_[i].layer->parameters_changed();
+  }
+  for (const auto& other : replicas_) other->set_parameters(parameters, layers);
 }
 
 template <class T>
 LabelledImages<T> BasicNetwork<T>::stage(const LabelledImages<T>& samples, int64_t first, int64_t count) {
   const Shape& image = architecture_.shape(0);
-  LabelledImages<T> staged = kernels_->stage(
-      {count, samples.images + first * samples.image_bytes(image), samples.labels + first,
-       samples.weights ? samples.weights + first : nullptr, samples.changes ? samples.changes + first : nullptr, samples.change},
-      image, classes());
-  staged.worker = samples.worker;
-  staged.before = samples.before + first;
-  return staged;
+  LabelledImages<T> part = samples;
+  part.count = count;
+  part.before += first;
+  part.images += first * samples.image_bytes(image);
+  part.labels += first;
+  if (part.weights) part.weights += first;
+  if (part.changes) part.changes += first;
+  if (transfers_) {
+    softmax_cross_entropy::check(count, classes(), part.labels);
+    transfers_->upload(part, image);
+  }
+  return part;
 }
 
 template <class T>
-const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers through, bool is_evaluation) {
+void BasicNetwork<T>::settle() {
+  if (transfers_) transfers_->settle();
+}
+
+template <class T>
+void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
+  backend_.run(elementwise::BasicAdd<T>{count, sum, term, sum});
+}
+
+/// The training loss. Adds it to `loss` and writes the gradient of the classifier's logits.
+template <class T>
+void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss) {
+  backend_.run(softmax_cross_entropy::BasicLossAndGradient<T>{staged.count, classes(), activation(classifier.node.output), staged.labels,
+                                                              staged.weights, normaliser, losses, slot(classifier.output),
+                                                              &result_.data()->loss_sum});
+  if (transfers_) transfers_->add_later(result_.data(), loss, nullptr);
+  else loss += result_.data()->loss_sum;
+}
+
+template <class T>
+LayerCall<T> BasicNetwork<T>::layer_call(std::size_t layer, int64_t first, int64_t count) {
+  const LayerNode& node = nodes_[layer].node;
+  return {count, nodes_[layer].parameters, activation(node.input, first), activation(node.residual, first), activation(node.output, first)};
+}
+
+template <class T>
+const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation) {
   const double length = architecture_.run_samples;
   const Pass pass{is_evaluation, staged.worker, staged.before, length > 0 ? std::min(1.0, static_cast<double>(staged.before) / length) : 0};
   const Shape& shape = architecture_.shape(0);
   const int64_t n = staged.count;
-  if (through.begin == 0)
-    kernels_->image_to_real(n * shape.size() / mean_.size(), mean_.size(), staged.images, mean_.data(), scale_.data(), activation(0));
+  if (layers.begin == 0)
+    backend_.run(elementwise::BasicImageToReal<T>{n * shape.size() / mean_.size(), mean_.size(), staged.images, mean_.data(), scale_.data(),
+                                                  activation(0)});
   double start = now();
-  for (std::size_t i = through.begin; i < through.end; ++i) {
-    const LayerNode& node = nodes_[i].node;
+  for (std::size_t i = layers.begin; i < layers.end; ++i) {
     const auto take = [&](int64_t thread, int64_t first, int64_t count) {
-      on_thread(thread).nodes_[i].layer->forward(count, activation(node.input, first), activation(node.residual, first),
-                                                 activation(node.output, first), pass);
+      on_thread(thread).nodes_[i].layer->forward(layer_call(i, first, count), pass);
     };
     in_parts(n, nodes_[i].end > 0 ? architecture_.micro_batch : n, take, [](int64_t, int64_t) {});
     const double end = now();
@@ -170,55 +206,57 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers throug
     between_layers();
     start = now();
   }
-  return activation(static_cast<int>(through.end));  // layer i reads earlier ones and writes i + 1
+  return activation(static_cast<int>(layers.end));  // layer i reads earlier ones and writes i + 1
 }
 
 template <class T>
-void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normaliser, Layers through, T* gradient, double& loss) {
+void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss) {
   const int64_t n = staged.count;
-  for (std::size_t i = through.end; i-- > through.begin;) {
+  for (std::size_t i = layers.end; i-- > layers.begin;) {
     const Node& node = nodes_[i];
     if (const double weight = node.node.loss_weight; weight > 0)
-      kernels_->loss_and_gradient(staged, classes(), activation(node.node.output), normaliser / weight, auxiliary_losses_.at_least(n),
-                                  slot(node.output), loss);
+      add_loss(staged, node, normaliser / weight, auxiliary_losses_.at_least(n), loss);
     const double start = now();
     const auto at = [&](int index, int activation, int64_t sample) {
       return index < 0 ? nullptr : slot(index) + sample * architecture_.shape(activation).size();
     };
     const auto take = [&](int64_t thread, int64_t first, int64_t count) {
       BasicNetwork& network = on_thread(thread);
-      const auto& [input, residual, output] = std::tie(node.node.input, node.node.residual, node.node.output);
-      network.nodes_[i].layer->backward(count, activation(input, first), activation(output, first), at(node.output, output, first),
-                                        at(node.input.slot, input, first), at(node.residual.slot, residual, first),
-                                        first == 0 ? gradient : network.part_.at_least(layout().size()));
+      LayerCall<T> call = layer_call(i, first, count);
+      call.dy = at(node.output, node.node.output, first);
+      call.dx = at(node.input.slot, node.node.input, first);
+      call.dresidual = at(node.residual.slot, node.node.residual, first);
+      call.gradient = first == 0 ? gradient : network.part_.at_least(layout().size());
+      network.nodes_[i].layer->backward(call);
     };
     in_parts(n, node.end > 0 ? architecture_.micro_batch : n, take,
              [&](int64_t first, int64_t count) { add_parts(first, count, node.begin, node.end, gradient); });
     for (const auto& [target, of] : {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
-      if (target.sum >= 0) kernels_->add(n * architecture_.shape(of).size(), slot(target.sum), slot(target.slot), slot(target.sum));
+      if (target.sum >= 0) add(n * architecture_.shape(of).size(), slot(target.slot), slot(target.sum));
     seconds_[i].backward += now() - start;
     between_layers();
   }
 }
 
-/// Forward through the last layers, the loss, and back through them.
+/// Runs forward pass, loss and backward pass over a range that ends with the last layer.
 template <class T>
-void BasicNetwork<T>::learn(const LabelledImages<T>& staged, double normaliser, Layers through, T* gradient, T* losses, double& loss) {
+void BasicNetwork<T>::forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses,
+                                           double& loss) {
   const double start = now();
-  const T* const logits = forward(staged, through, /*is_evaluation=*/false);
-  kernels_->loss_and_gradient(staged, classes(), logits, normaliser, losses, slot(nodes_.back().output), loss);
+  forward(staged, layers, /*is_evaluation=*/false);
+  add_loss(staged, nodes_.back(), normaliser, losses, loss);
   const double middle = now();
-  backward(staged, normaliser, through, gradient, loss);
+  backward(staged, normaliser, layers, gradient, loss);
   forward_seconds_ += middle - start;
   backward_seconds_ += now() - middle;
 }
 
-/// Calls action(i) for i in [0, count) on a thread each; the calling one takes 0.
+/// Calls action(i) for i in [0, count), each on its own thread. The calling thread runs i = 0.
 template <class T>
 template <class Action>
-void BasicNetwork<T>::at_once(int64_t count, Action action) {
+void BasicNetwork<T>::in_parallel(int64_t count, Action action) {
   if (count == 1) return action(0);
-  std::exception_ptr error;  // none may leave the parallel region
+  std::exception_ptr error;  // exceptions must not escape the parallel region
 #pragma omp parallel for num_threads(count) schedule(static, 1)
   for (int64_t i = 0; i < count; ++i) {
     try {
@@ -234,19 +272,19 @@ void BasicNetwork<T>::at_once(int64_t count, Action action) {
 template <class T>
 void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss) {
   reserve(count);
-  learn(stage(samples, first, count), static_cast<double>(samples.count), all(), gradient, losses + first, loss);
+  forward_and_backward(stage(samples, first, count), static_cast<double>(samples.count), all(), gradient, losses + first, loss);
 }
 
-/// Calls part(thread, first sample, count) for every `step` of the samples, on all threads, and after(first, last) each time they are
-/// through: which of them have made a part that is to be added to that of sample 0.
+/// Splits the samples into parts of `step` and calls part(thread, first sample, count) in rounds of one part per thread. After each
+/// round, after(begin, end) receives the range of threads whose results must be added to those of the first part.
 template <class T>
 template <class Part, class After>
 void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After after) {
   const int64_t parts = (samples + step - 1) / step;
-  const int64_t threads = omp_in_parallel() ? 1 : std::min(parts, std::ssize(others_) + 1);  // else the others are at parts of their own
+  const int64_t threads = omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);  // in a nested call the replicas are busy
   for (int64_t done = 0; done < parts; done += threads) {
     const int64_t count = std::min(threads, parts - done);
-    at_once(count, [&](int64_t thread) {
+    in_parallel(count, [&](int64_t thread) {
       const int64_t first = (done + thread) * step;
       part(thread, first, std::min(step, samples - first));
     });
@@ -254,31 +292,30 @@ void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After a
   }
 }
 
-/// Adds [begin, end) of the part_ of threads first .. count-1, in this order; each thread adds a range of them. A running statistic is the
-/// first part's.
+/// Adds [begin, end) of the part_ of threads first .. count-1 to `gradient`, in that order. Running statistics come from the first part.
 template <class T>
 void BasicNetwork<T>::add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient) {
   if (first == count) return;
-  at_once(count, [&](int64_t range) {
+  in_parallel(count, [&](int64_t range) {
     const int64_t from = begin + (end - begin) * range / count, to = begin + (end - begin) * (range + 1) / count;
-    for (int64_t i = first; i < count; ++i) kernels_->add(to - from, gradient + from, on_thread(i).part_.data() + from, gradient + from);
+    for (int64_t i = first; i < count; ++i) add(to - from, on_thread(i).part_.data() + from, gradient + from);
   });
 }
 
 template <class T>
 void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss) {
   const int64_t n = samples.count;
-  REQUIRE(n >= 1, "a batch of {} samples: it must be positive", n);
+  REQUIRE(n >= 1, "the batch size must be positive, got {}", n);
   losses_.at_least(n);
   loss = 0;
   set_parameters(parameters, all());
-  std::vector<double> loss_of(others_.size() + 1);
+  std::vector<double> loss_of(replicas_.size() + 1);
   in_parts(
       n, architecture_.couples_samples() ? n : architecture_.micro_batch,
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
         network.gradient_of(samples, first, count, first == 0 ? gradient : network.part_.at_least(layout().size()), losses_.data(),
-                            others_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);  // a device adds to it later
+                            replicas_.empty() ? loss : loss_of[static_cast<std::size_t>(thread)]);  // a device adds to it later
       },
       [&](int64_t first, int64_t count) {
         add_parts(first, count, 0, layout().statistics_begin(), gradient);
@@ -303,16 +340,16 @@ const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* cros
   reserve(n);
   losses_.at_least(n);
   set_parameters(parameters, last);
-  if (crossing != activation(cut)) memory().copy(activation(cut), crossing, n * architecture_.shape(cut).size() * int64_t{sizeof(T)});
-  learn(stage(labels, 0, n), static_cast<double>(n), last, gradient, losses_.data(), loss);
+  if (crossing != activation(cut)) backend_.copy(activation(cut), crossing, n * architecture_.shape(cut).size());
+  forward_and_backward(stage(labels, 0, n), static_cast<double>(n), last, gradient, losses_.data(), loss);
   return slot(nodes_[last.begin - 1].output);
 }
 
 template <class T>
-void BasicNetwork<T>::backward_from(int cut, const T* of_activation, int64_t n, T* gradient) {
+void BasicNetwork<T>::backward_from(int cut, const T* cut_gradient, int64_t n, T* gradient) {
   const Layers first{0, static_cast<std::size_t>(cut)};
   T* const place = slot(nodes_[first.end - 1].output);
-  if (of_activation != place) memory().copy(place, of_activation, n * architecture_.shape(cut).size() * int64_t{sizeof(T)});
+  if (cut_gradient != place) backend_.copy(place, cut_gradient, n * architecture_.shape(cut).size());
   double none = 0;
   backward({n, nullptr, nullptr, nullptr}, 1, first, gradient, none);
 }
@@ -343,7 +380,7 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const 
 template <class T>
 auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels) -> Evaluation {
   Evaluation total;
-  std::vector<Evaluation> sums(others_.size() + 1);
+  std::vector<Evaluation> sums(replicas_.size() + 1);
   set_parameters(parameters, all());
   in_parts(
       n, architecture_.couples_evaluated_samples() ? kCoupledEvaluation : architecture_.micro_batch,
@@ -351,8 +388,10 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         BasicNetwork& network = on_thread(thread);
         network.reserve(count);
         const LabelledImages<T> part = network.stage({n, images, labels, nullptr}, first, count);
-        network.kernels_->evaluate(part, classes(), network.forward(part, all(), /*is_evaluation=*/true),
-                                   others_.empty() ? total : sums[static_cast<std::size_t>(thread)]);
+        const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
+        Evaluation* const result = transfers_ ? result_.data() : &sums[static_cast<std::size_t>(thread)];
+        backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
+        if (transfers_) transfers_->add_later(result, total.loss_sum, &total);
       },
       [&](int64_t, int64_t) {
         for (Evaluation& part : sums) total += std::exchange(part, {});

@@ -17,14 +17,13 @@ namespace skewbench::train::network_cases {
 
 struct Case {
   const char* model;
-  Norm norm;
+  const char* norm;
   Shape input;
   bool frozen = false;
 };
 
 inline std::string describe(const Case& c) {
-  return fmt::format("{} norm {} {}x{}x{}{}", c.model, static_cast<int>(c.norm), c.input.h, c.input.w, c.input.c,
-                     c.frozen ? " frozen" : "");
+  return fmt::format("{} norm {} {}x{}x{}{}", c.model, c.norm, c.input.h, c.input.w, c.input.c, c.frozen ? " frozen" : "");
 }
 
 inline Architecture architecture_of(const Case& c) {
@@ -51,9 +50,9 @@ struct Samples {
   std::vector<float> weights;
 };
 
-// Parameters under which every layer has work to do: weights N(0, 2 / fan in), norms and statistics spread around 1.
+// Parameters that exercise every layer: weights are N(0, 2 / fan-in), and scales and variances are near 1.
 template <class T>
-AlignedVector<T> lively_parameters(const Layout& layout, uint32_t stream) {
+AlignedVector<T> random_parameters(const Layout& layout, uint32_t stream) {
   AlignedVector<T> parameters(static_cast<std::size_t>(layout.size()));
   Random random(5, stream, 0, Purpose::probe);
   for (const Tensor& tensor : layout.tensors())
@@ -97,11 +96,11 @@ HostResult<T> run(BasicNetwork<T>& network, const AlignedVector<T>& parameters, 
   return result;
 }
 
-/// Whether loss, losses and gradient of float are as near to plain loops in double as rounding lets them be.
-/// The reference in float rounds every activation once; production rounds every partial sum, up to 800 of them (5x5x32), which as a random
-/// walk is sqrt(800) < 32 times as much. How rounding grows from layer to layer is the same for both, and the reference in double shows it.
+/// Checks that a float result differs from the double reference only by rounding. The float reference rounds each activation once. The
+/// kernels round up to 800 partial sums (5x5x32), which as a random walk gives sqrt(800) < 32 times the error. Errors grow alike from
+/// layer to layer in both.
 template <class Got>
-testing::AssertionResult is_rounding(const Got& got, const HostResult<float>& close, const HostResult<double>& want) {
+testing::AssertionResult within_rounding(const Got& got, const HostResult<float>& close, const HostResult<double>& want) {
   const double size = length(want.gradient), floor = 0x1p-22;
   const double error = distance(got.gradient, want.gradient), allowed = 32 * distance(close.gradient, want.gradient) + floor * size;
   const auto compare = [&](const char* what, double off, double most) {
@@ -109,48 +108,54 @@ testing::AssertionResult is_rounding(const Got& got, const HostResult<float>& cl
                        : testing::AssertionFailure() << fmt::format("{} off by {:.3g}, not {:.3g}", what, off, most);
   };
   for (const auto& result :
-       {compare("gradient", error, std::min(allowed, 1e-3 * size)),  // whatever the reference allows
+       {compare("gradient", error, std::min(allowed, 1e-3 * size)),  // a cap, however inexact the float reference is
         compare("loss", std::fabs(got.loss - want.loss), 32 * std::fabs(close.loss - want.loss) + 16 * floor * std::fabs(want.loss)),
         compare("losses", distance(got.losses, want.losses), 32 * distance(close.losses, want.losses) + 16 * floor * length(want.losses))})
     if (!result) return result;
   return testing::AssertionSuccess() << fmt::format("{:.2g} of {:.2g}", error / size, allowed / size);
 }
 
-/// check(stream of the samples), for others where it fails: a unit whose input is within rounding of 0 may be on in one computation and off
-/// in the other, and no bound allows for that. The error of a kernel shows with all.
+/// Tries check(stream) on up to three batches. A ReLU input within rounding of 0 can flip between two computations, and no bound covers
+/// that. A faulty kernel fails on all batches.
 template <class Check>
-testing::AssertionResult with_some_samples(Check check) {
+testing::AssertionResult passes_on_some_batch(Check check) {
   testing::AssertionResult result = check(uint32_t{1});
   for (uint32_t stream = 2; !result && stream <= 3; ++stream) result = check(stream);
   return result;
 }
 
-/// The host's production kernels with n samples.
-inline void expect_production(const Case& c, int64_t n) {
+/// Compares the host kernels with the references on n samples.
+inline void expect_host_matches_reference(const Case& c, int64_t n) {
   Network production(architecture_of(c), transform_of(c), Kernels::host), plain(architecture_of(c), transform_of(c), Kernels::ref);
   BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
-  const AlignedVector<float> parameters = lively_parameters<float>(production.layout(), 2);
+  const AlignedVector<float> parameters = random_parameters<float>(production.layout(), 2);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
-  const testing::AssertionResult result = with_some_samples([&](uint32_t stream) {
+  const testing::AssertionResult result = passes_on_some_batch([&](uint32_t stream) {
     const Samples samples(c, n, stream);
-    return is_rounding(run(production, parameters, samples), run(plain, parameters, samples), run(exact, x, samples));
+    return within_rounding(run(production, parameters, samples), run(plain, parameters, samples), run(exact, x, samples));
   });
   EXPECT_TRUE(result) << describe(c);
   testing::Test::RecordProperty(describe(c), result.message());
 }
 
-inline const Case kTiny[] = {
-    {"lenet", Norm::none, {12, 13, 2}},        {"lenet", Norm::group, {12, 12, 2}},           {"lenet", Norm::batch, {12, 12, 2}},
-    {"lenet", Norm::batch, {12, 12, 2}, true}, {"resnet20", Norm::none, {8, 8, 3}},           {"resnet20", Norm::group, {8, 6, 3}},
-    {"resnet20", Norm::batch, {8, 8, 3}},      {"lenet", Norm::evo_norm, {12, 12, 2}},        {"lenet", Norm::batch_renorm, {12, 12, 2}},
-    {"resnet20", Norm::evo_norm, {8, 6, 3}},   {"resnet20", Norm::evo_norm_first, {8, 8, 3}}, {"mlp", Norm::none, {4, 4, 1}},
-    {"logistic", Norm::none, {4, 4, 3}}};
+/// Every norm of the table, and the models that have none. The ResNets cover norms before a residual addition.
+inline std::vector<Case> cases_of_every_norm(Shape lenet, Shape resnet, Shape flat) {
+  std::vector<Case> cases = {{"lenet", "batch", lenet, true}, {"mlp", "none", flat}, {"logistic", "none", flat}};
+  for (const Norm& norm : norm_table()) {
+    // Batch renormalisation runs the kernels of batch norm, so the cheaper model is enough.
+    if (norm.name != std::string("batch_renorm")) cases.push_back({"resnet20", norm.name, resnet});
+    cases.push_back({"lenet", norm.name, lenet});
+  }
+  return cases;
+}
 
-/// The papers' networks, on images that are hardly larger than they need.
-inline const Case kPublished[] = {{"vgg11", Norm::none, {17, 17, 3}},     {"vgg11_half", Norm::none, {17, 17, 1}},
-                                  {"vgg19", Norm::none, {17, 17, 1}},     {"alexnet", Norm::none, {12, 12, 3}},
-                                  {"googlenet", Norm::none, {17, 17, 3}}, {"resnet18", Norm::evo_norm_first, {9, 9, 3}},
-                                  {"resnet50", Norm::group, {8, 8, 3}},   {"resnet152", Norm::group, {4, 4, 3}},
-                                  {"lenet5", Norm::none, {12, 16, 1}},    {"lenet5_unpadded", Norm::batch, {16, 16, 3}}};
+inline const std::vector<Case> kTiny = cases_of_every_norm({12, 13, 2}, {8, 6, 3}, {4, 4, 3});
+
+/// The papers' networks, on nearly the smallest images that they accept.
+inline const Case kPublished[] = {{"vgg11", "none", {17, 17, 3}},     {"vgg11_half", "none", {17, 17, 1}},
+                                  {"vgg19", "none", {17, 17, 1}},     {"alexnet", "none", {12, 12, 3}},
+                                  {"googlenet", "none", {17, 17, 3}}, {"resnet18", "evo_norm_first", {9, 9, 3}},
+                                  {"resnet50", "group", {8, 8, 3}},   {"resnet152", "group", {4, 4, 3}},
+                                  {"lenet5", "none", {12, 16, 1}},    {"lenet5_unpadded", "batch", {16, 16, 3}}};
 
 }  // namespace skewbench::train::network_cases

@@ -1,5 +1,4 @@
-// Whole networks on a device against the host's plain loops: gradients, losses, evaluations; the same bits whatever was computed
-// before.
+// Compares whole networks on a device with the references, and checks that results do not depend on earlier calls.
 // environment: SKEWBENCH_CUDA_CHECKS=0
 // full environment: SKEWBENCH_CUDA_CHECKS=1
 #include <gtest/gtest.h>
@@ -39,12 +38,12 @@ Result run(Network& network, const AlignedVector<float>& parameters, const Sampl
   return result;
 }
 
-/// Against plain loops on the host.
+/// Compares with the references on the host.
 testing::AssertionResult is_close(const Case& c, const Result& got, const AlignedVector<float>& parameters, const Samples& samples) {
   Network plain(architecture_of(c), transform_of(c), Kernels::ref);
   BasicNetwork<double> exact(architecture_of(c), transform_of(c), Kernels::ref);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
-  const auto rounding = is_rounding(got, network_cases::run(plain, parameters, samples), network_cases::run(exact, x, samples));
+  const auto rounding = within_rounding(got, network_cases::run(plain, parameters, samples), network_cases::run(exact, x, samples));
   if (!rounding) return rounding;
   const auto close = plain.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
   const auto want = exact.evaluate(x.data(), samples.n, samples.images.data(), samples.labels.data());
@@ -59,13 +58,13 @@ testing::AssertionResult is_close(const Case& c, const Result& got, const Aligne
 class NetworkCuda : public testing::TestWithParam<Case> {};
 INSTANTIATE_TEST_SUITE_P(Tiny, NetworkCuda, testing::ValuesIn(kTiny));
 
-TEST_P(NetworkCuda, MatchesPlainLoops) {
+TEST_P(NetworkCuda, MatchesReference) {
   NEEDS_DEVICE();
   const Case& c = GetParam();
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), make_device_kernels(queue));
-  const auto parameters = lively_parameters<float>(network.layout(), 2), others = lively_parameters<float>(network.layout(), 4);
-  EXPECT_TRUE(with_some_samples([&](uint32_t stream) {
+  Network network(architecture_of(c), transform_of(c), queue);
+  const auto parameters = random_parameters<float>(network.layout(), 2), others = random_parameters<float>(network.layout(), 4);
+  EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
     const Samples samples(c, 3, stream);
     return is_close(c, run(network, parameters, samples), parameters, samples);
   })) << describe(c);
@@ -81,26 +80,26 @@ class PublishedNetworksCuda : public testing::TestWithParam<Case> {};
 INSTANTIATE_TEST_SUITE_P(Smallest, PublishedNetworksCuda, testing::ValuesIn(kPublished),
                          [](const auto& at) { return std::string(at.param.model); });
 
-TEST_P(PublishedNetworksCuda, OneStepMatchesPlainLoops) {
+TEST_P(PublishedNetworksCuda, OneStepMatchesReference) {
   NEEDS_DEVICE();
   const Case& c = GetParam();
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), make_device_kernels(queue));
-  const auto parameters = lively_parameters<float>(network.layout(), 2);
-  EXPECT_TRUE(with_some_samples([&](uint32_t stream) {
+  Network network(architecture_of(c), transform_of(c), queue);
+  const auto parameters = random_parameters<float>(network.layout(), 2);
+  EXPECT_TRUE(passes_on_some_batch([&](uint32_t stream) {
     const Samples samples(c, network.architecture().couples_samples() ? 3 : 1, stream);
     return is_close(c, run(network, parameters, samples), parameters, samples);
   })) << describe(c);
 }
 
 // Three samples, two at a time: the second part is added to the first.
-TEST(NetworkCudaParts, ABatchMayBeCutUp) {
+TEST(NetworkCudaParts, MicroBatchesMatchTheWholeBatch) {
   NEEDS_DEVICE();
-  for (const Case& c : {Case{"mlp", Norm::none, {4, 4, 1}}, Case{"lenet", Norm::group, {12, 12, 1}}}) {
+  for (const Case& c : {Case{"mlp", "none", {4, 4, 1}}, Case{"lenet", "group", {12, 12, 1}}}) {
     device::Queue queue;
-    Network network(architecture_of(c), transform_of(c), make_device_kernels(queue));
+    Network network(architecture_of(c), transform_of(c), queue);
     const Samples samples(c, 3, 6);
-    const auto parameters = lively_parameters<float>(network.layout(), 6);
+    const auto parameters = random_parameters<float>(network.layout(), 6);
     const Result whole = run(network, parameters, samples);
     network.set_micro_batch(2);
     const Result cut = run(network, parameters, samples);
@@ -112,12 +111,12 @@ TEST(NetworkCudaParts, ABatchMayBeCutUp) {
   }
 }
 
-TEST(NetworkCudaParts, SeveralGradientsMayBeUnderWay) {
+TEST(NetworkCudaParts, SeveralGradientsInFlight) {
   NEEDS_DEVICE();
-  const Case c{"logistic", Norm::none, {4, 4, 3}};
+  const Case c{"logistic", "none", {4, 4, 3}};
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), make_device_kernels(queue));
-  const auto parameters = lively_parameters<float>(network.layout(), 7);
+  Network network(architecture_of(c), transform_of(c), queue);
+  const auto parameters = random_parameters<float>(network.layout(), 7);
   Buffer<float> x(network.memory(), std::ssize(parameters)), gradient(network.memory(), std::ssize(parameters));
   network.memory().upload(x.data(), parameters.data(), std::ssize(parameters) * static_cast<int64_t>(sizeof(float)));
   std::vector<double> losses(20, -1), want;
@@ -136,14 +135,14 @@ TEST(NetworkCudaParts, SeveralGradientsMayBeUnderWay) {
   EXPECT_EQ(losses, want);
 }
 
-TEST(NetworkCudaParts, ALabelThatIsNoClassIsRefusedBeforeItGoesUp) {
+TEST(NetworkCudaParts, RejectsInvalidLabelsBeforeUpload) {
   NEEDS_DEVICE();
-  const Case c{"logistic", Norm::none, {4, 4, 1}};
+  const Case c{"logistic", "none", {4, 4, 1}};
   device::Queue queue;
-  Network network(architecture_of(c), transform_of(c), make_device_kernels(queue));
+  Network network(architecture_of(c), transform_of(c), queue);
   Samples samples(c, 2, 8);
   samples.labels[1] = 10;
-  EXPECT_THROW(run(network, lively_parameters<float>(network.layout(), 8), samples), Error);
+  EXPECT_THROW(run(network, random_parameters<float>(network.layout(), 8), samples), Error);
 }
 
 }  // namespace

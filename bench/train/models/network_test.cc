@@ -1,5 +1,4 @@
-// Whole networks: parameter counts, gradients against finite differences, production against plain loops, the same bits
-// whatever was computed before, batches cut up or not.
+// Tests of whole networks: parameter counts, finite differences, host against reference, determinism and micro-batches.
 #include "bench/train/models/network.h"
 
 #include <gtest/gtest.h>
@@ -24,47 +23,47 @@ namespace {
 using namespace network_cases;
 
 TEST(Network, ParameterCounts) {
-  auto count = [](const char* model, Norm norm, Shape input) { return architecture_of({model, norm, input}).layout().parameters(); };
+  auto count = [](const char* model, const char* norm, Shape input) { return architecture_of({model, norm, input}).layout().parameters(); };
   // Published, 32x32x3: non-IID quagmire, Caffe definitions.
-  EXPECT_EQ(count("lenet", Norm::none, {32, 32, 3}), 89578);
-  EXPECT_EQ(count("lenet", Norm::batch, {32, 32, 3}), 89450);
-  EXPECT_EQ(count("lenet", Norm::group, {32, 32, 3}), 89450);
+  EXPECT_EQ(count("lenet", "none", {32, 32, 3}), 89578);
+  EXPECT_EQ(count("lenet", "batch", {32, 32, 3}), 89450);
+  EXPECT_EQ(count("lenet", "group", {32, 32, 3}), 89450);
   // Published, 28x28x1: DPA and NIID-Bench.
-  EXPECT_EQ(count("lenet5", Norm::none, {28, 28, 1}), 61706);
-  EXPECT_EQ(count("lenet5_unpadded", Norm::none, {28, 28, 1}), 44426);
+  EXPECT_EQ(count("lenet5", "none", {28, 28, 1}), 61706);
+  EXPECT_EQ(count("lenet5_unpadded", "none", {28, 28, 1}), 44426);
   // Counted from the published structure; no source prints it.
-  EXPECT_EQ(count("resnet20", Norm::group, {32, 32, 3}), 272474);
-  EXPECT_EQ(count("resnet20", Norm::batch, {32, 32, 3}), 272474);
-  EXPECT_EQ(count("alexnet", Norm::none, {32, 32, 3}), 765738);
-  EXPECT_EQ(count("googlenet", Norm::none, {32, 32, 3}), 6401870);
+  EXPECT_EQ(count("resnet20", "group", {32, 32, 3}), 272474);
+  EXPECT_EQ(count("resnet20", "batch", {32, 32, 3}), 272474);
+  EXPECT_EQ(count("alexnet", "none", {32, 32, 3}), 765738);
+  EXPECT_EQ(count("googlenet", "none", {32, 32, 3}), 6401870);
   // Published, RelaySum.
-  EXPECT_EQ(count("vgg11", Norm::none, {32, 32, 3}), 9750922);
+  EXPECT_EQ(count("vgg11", "none", {32, 32, 3}), 9750922);
   // torchvision's.
-  auto count_1000 = [](const char* model, Norm norm) {
+  auto count_1000 = [](const char* model, const char* norm) {
     return make_architecture(model, {.input = {224, 224, 3}, .classes = 1000, .norm = norm}).layout().parameters();
   };
-  EXPECT_EQ(count_1000("vgg19", Norm::none), 143667240);
-  EXPECT_EQ(count_1000("resnet18", Norm::batch), 11689512);
-  EXPECT_EQ(count_1000("resnet50", Norm::batch), 25557032);
-  EXPECT_EQ(count_1000("resnet152", Norm::evo_norm_first), 60192808);
-  EXPECT_EQ(count("mlp", Norm::none, {28, 28, 1}), 784 * 128 + 128 + 128 * 10 + 10);
-  EXPECT_EQ(count("logistic", Norm::none, {28, 28, 1}), 7850);
+  EXPECT_EQ(count_1000("vgg19", "none"), 143667240);
+  EXPECT_EQ(count_1000("resnet18", "batch"), 11689512);
+  EXPECT_EQ(count_1000("resnet50", "batch"), 25557032);
+  EXPECT_EQ(count_1000("resnet152", "evo_norm_first"), 60192808);
+  EXPECT_EQ(count("mlp", "none", {28, 28, 1}), 784 * 128 + 128 + 128 * 10 + 10);
+  EXPECT_EQ(count("logistic", "none", {28, 28, 1}), 7850);
 }
 
 TEST(Network, FlopsFollowTheConvention) {
-  EXPECT_NEAR(architecture_of({"lenet", Norm::group, {28, 28, 1}}).flops_per_sample(), 47.7e6, 0.05e6);
+  EXPECT_NEAR(architecture_of({"lenet", "group", {28, 28, 1}}).flops_per_sample(), 47.7e6, 0.05e6);
 }
 
 TEST(Network, RunningStatisticsAreTheLastRange) {
-  const Architecture batch = architecture_of({"resnet20", Norm::batch, {32, 32, 3}}),
-                     group = architecture_of({"resnet20", Norm::group, {32, 32, 3}});
+  const Architecture batch = architecture_of({"resnet20", "batch", {32, 32, 3}}),
+                     group = architecture_of({"resnet20", "group", {32, 32, 3}});
   EXPECT_EQ(group.layout().statistics_begin(), group.layout().size());
   EXPECT_EQ(batch.layout().statistics_begin(), group.layout().size());
   EXPECT_EQ(batch.layout().size() - batch.layout().statistics_begin(), 2 * (7 * 16 + 7 * 32 + 7 * 64));
 }
 
 TEST(Network, InitialParametersAreAsPublished) {
-  const Architecture net = architecture_of({"lenet", Norm::none, {32, 32, 3}});
+  const Architecture net = architecture_of({"lenet", "none", {32, 32, 3}});
   std::vector<float> parameters(static_cast<std::size_t>(net.layout().size()), -1), again = parameters;
   net.initial_parameters(1, parameters.data());
   net.initial_parameters(1, again.data());
@@ -86,17 +85,17 @@ TEST(Network, InitialParametersAreAsPublished) {
   }
 }
 
-// Central differences in double, with plain loops. Where the slopes to the left and right disagree, a ReLU or a maximum
-// changes sides within the step: such a coordinate is skipped, and few may be.
+// Central differences with the double reference. If the left and right slopes differ, the step crosses a kink of a ReLU or a maximum.
+// Such coordinates are skipped, but must be rare.
 TEST(Network, GradientMatchesFiniteDifferences) {
-  constexpr double kStep = 1e-7;   // a resnet has 40,000 ReLUs: a tenth of a larger step's coordinates would meet a kink
+  constexpr double kStep = 1e-7;   // a ResNet has 40,000 ReLUs; with a larger step, a tenth of the coordinates would cross a kink
   constexpr int kCoordinates = 2;  // per tensor
   int64_t checked = 0, kinks = 0;
   for (const Case& c : kTiny) {
     BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
-    network.set_micro_batch(2);  // three samples: two micro-batches where the batch may be cut up
+    network.set_micro_batch(2);  // splits the three samples if the norm allows it
     const Samples samples(c, 3, 1);
-    AlignedVector<double> parameters = lively_parameters<double>(network.layout(), 1);
+    AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
     const HostResult<double> result = run(network, parameters, samples);
     Random random(6, 0, 0, Purpose::probe);
     for (const Tensor& tensor : network.layout().tensors()) {
@@ -115,7 +114,7 @@ TEST(Network, GradientMatchesFiniteDifferences) {
         parameters[i] = kept;
         ++checked;
         const double left = (result.loss - below) / kStep, right = (above - result.loss) / kStep, slope = (left + right) / 2;
-        // A smooth loss bends by its second derivative times the step; its rounding over the step is some 1e-8.
+        // Allows for curvature times the step, and for a rounding error of about 1e-8 in the quotient.
         const double tolerance = 1e-4 * largest + 1e-7;
         if (std::fabs(left - right) > tolerance) {
           ++kinks;
@@ -130,30 +129,19 @@ TEST(Network, GradientMatchesFiniteDifferences) {
   RecordProperty("kinks", static_cast<int>(kinks));
 }
 
-const Case kReal[] = {{"lenet", Norm::none, {28, 28, 1}},
-                      {"lenet", Norm::group, {28, 28, 1}},
-                      {"lenet", Norm::batch, {28, 28, 1}},
-                      {"lenet", Norm::batch, {28, 28, 1}, true},
-                      {"lenet", Norm::group, {32, 32, 3}},
-                      {"resnet20", Norm::none, {16, 16, 3}},
-                      {"resnet20", Norm::group, {16, 16, 3}},
-                      {"resnet20", Norm::batch, {16, 16, 3}},
-                      {"lenet", Norm::evo_norm, {28, 28, 1}},
-                      {"lenet", Norm::batch_renorm, {28, 28, 1}},
-                      {"resnet20", Norm::evo_norm_first, {16, 16, 3}},
-                      {"mlp", Norm::none, {28, 28, 1}},
-                      {"logistic", Norm::none, {28, 28, 1}}};
+const std::vector<Case> kReal = cases_of_every_norm({28, 28, 1}, {16, 16, 3}, {28, 28, 1});
 
-TEST(Network, ProductionMatchesPlainLoops) {
-  for (const Case& c : kReal) expect_production(c, 6);
+TEST(Network, HostMatchesReference) {
+  for (const Case& c : kReal) expect_host_matches_reference(c, 6);
+  expect_host_matches_reference({"lenet", "group", {32, 32, 3}}, 6);
 }
 
-TEST(Network, SameBitsWhateverWasComputedBefore) {
+TEST(Network, ResultsDoNotDependOnEarlierCalls) {
   for (const Case& c : kReal) {
     const Samples mine(c, 11, 3), other(c, 19, 4);
     Network network(architecture_of(c), transform_of(c), Kernels::host), untouched(architecture_of(c), transform_of(c), Kernels::host);
-    const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 3),
-                               others = lively_parameters<float>(network.layout(), 4);
+    const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 3),
+                               others = random_parameters<float>(network.layout(), 4);
     const HostResult<float> first = run(network, parameters, mine);
     run(network, others, other);
     network.evaluate(others.data(), other.n, other.images.data(), other.labels.data());
@@ -169,7 +157,7 @@ TEST(Network, SameBitsWhateverWasComputedBefore) {
 TEST(Network, GapsOfTheGradientAreZero) {
   for (const Case& c : kReal) {
     Network network(architecture_of(c), transform_of(c), Kernels::host);
-    const HostResult<float> result = run(network, lively_parameters<float>(network.layout(), 5), Samples(c, 5, 5));
+    const HostResult<float> result = run(network, random_parameters<float>(network.layout(), 5), Samples(c, 5, 5));
     std::vector<bool> used(result.gradient.size());
     for (const Tensor& tensor : network.layout().tensors()) std::fill_n(used.begin() + tensor.offset, tensor.length, true);
     for (std::size_t i = 0; i < used.size(); ++i) {
@@ -185,7 +173,7 @@ TEST(Network, MicroBatchesChangeOnlyTheRounding) {
     if (architecture_of(c).couples_samples()) continue;
     const Samples samples(c, 7, 6);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
-    const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 6);
+    const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 6);
     network.set_micro_batch(7);
     const HostResult<float> whole = run(network, parameters, samples);
     for (int64_t micro_batch : {1, 2, 4}) {
@@ -201,7 +189,7 @@ TEST(Network, ThreadsChangeNoBit) {
   for (const Case& c : kReal) {
     const Samples samples(c, 7, 6);
     Network alone(architecture_of(c), transform_of(c), Kernels::host);
-    const AlignedVector<float> parameters = lively_parameters<float>(alone.layout(), 6);
+    const AlignedVector<float> parameters = random_parameters<float>(alone.layout(), 6);
     alone.set_micro_batch(2);  // four micro-batches
     const HostResult<float> want = run(alone, parameters, samples);
     const auto want_sums = alone.evaluate(parameters.data(), samples.n, samples.images.data(), samples.labels.data());
@@ -217,18 +205,18 @@ TEST(Network, ThreadsChangeNoBit) {
       EXPECT_EQ(sums.correct, want_sums.correct) << describe(c) << " on " << threads;
     }
   }
-  const Case c{"lenet", Norm::group, {28, 28, 1}};  // an error of any thread is the caller's
+  const Case c{"lenet", "group", {28, 28, 1}};  // an exception on any thread reaches the caller
   Network network(architecture_of(c), transform_of(c), Kernels::host, 2);
   network.set_micro_batch(1);
   Samples samples(c, 2, 1);
   samples.labels[1] = 10;
-  EXPECT_THROW(run(network, lively_parameters<float>(network.layout(), 6), samples), Error);
+  EXPECT_THROW(run(network, random_parameters<float>(network.layout(), 6), samples), Error);
 }
 
 TEST(Network, WeightsScaleTheSamples) {
-  const Case c{"lenet", Norm::group, {28, 28, 1}};
+  const Case c{"lenet", "group", {28, 28, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
-  const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 7);
+  const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 7);
   Samples two(c, 2, 7);
   two.weights = {3, 0};
   Samples one = two;
@@ -244,12 +232,12 @@ TEST(Network, EvaluationAgreesWithTraining) {
   for (const Case& c : kReal) {
     const Samples samples(c, 9, 8);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
-    AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 8);
+    AlignedVector<float> parameters = random_parameters<float>(network.layout(), 8);
     const HostResult<float> result = run(network, parameters, samples, false);
     double tolerance = 1e-5;
     if (network.architecture().couples_samples() && !network.architecture().couples_evaluated_samples()) {
-      // With the batch's own statistics as running ones, evaluation computes what training did, but for the unbiased
-      // factor of the variance: 1 + 1 / (rows - 1), rows at least 9 * 16 in these cases.
+      // With the batch statistics as running ones, evaluation equals training except for the variance's factor 1 + 1 / (rows - 1). These
+      // cases have at least 9 * 16 rows.
       std::copy(result.gradient.begin() + network.layout().statistics_begin(), result.gradient.end(),
                 parameters.begin() + network.layout().statistics_begin());
       tolerance = 0.05;
@@ -266,7 +254,7 @@ TEST(Network, EvaluationTakesEachSampleByItself) {
     if (architecture_of(c).couples_evaluated_samples()) continue;
     const Samples samples(c, 3, 12);
     Network network(architecture_of(c), transform_of(c), Kernels::host);
-    const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 12);
+    const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 12);
     double sum = 0;
     for (int64_t i = 0; i < 3; ++i)
       sum += network.evaluate(parameters.data(), 1, samples.images.data() + i * samples.size, &samples.labels[static_cast<std::size_t>(i)])
@@ -277,11 +265,10 @@ TEST(Network, EvaluationTakesEachSampleByItself) {
 }
 
 TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
-  // The first norm of lenet sees pooled sums of pixels: with a filter that copies the middle pixel, it sees the maximum of
-  // each window, and that is easy to compute here.
-  const Case c{"lenet", Norm::batch, {12, 12, 1}};
+  // With an identity filter, the input of LeNet's first norm is the maximum of each pooling window, which is easy to compute here.
+  const Case c{"lenet", "batch", {12, 12, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
-  AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 9);
+  AlignedVector<float> parameters = random_parameters<float>(network.layout(), 9);
   const Tensor& filter = network.layout().tensor(0);
   std::fill_n(parameters.begin() + filter.offset, filter.length, 0.0f);
   parameters[static_cast<std::size_t>(filter.offset) + 12] = 64;  // channel 0, tap (2, 2): undoes the input's scale
@@ -306,9 +293,8 @@ TEST(Network, RunningStatisticsAreThoseOfTheBatch) {
 }
 
 TEST(Network, MemorisesAFewImages) {
-  for (const Case& c :
-       {Case{"lenet", Norm::group, {28, 28, 1}}, Case{"resnet20", Norm::group, {16, 16, 3}}, Case{"resnet20", Norm::batch, {16, 16, 3}},
-        Case{"mlp", Norm::none, {28, 28, 1}}, Case{"logistic", Norm::none, {28, 28, 1}}}) {
+  for (const Case& c : {Case{"lenet", "group", {28, 28, 1}}, Case{"resnet20", "group", {16, 16, 3}}, Case{"resnet20", "batch", {16, 16, 3}},
+                        Case{"mlp", "none", {28, 28, 1}}, Case{"logistic", "none", {28, 28, 1}}}) {
     const Samples samples(c, 16, 10);
     NetworkTask task(architecture_of(c), transform_of(c), Kernels::host);
     const auto size = static_cast<std::size_t>(task.layout().size());
@@ -319,7 +305,7 @@ TEST(Network, MemorisesAFewImages) {
     double loss = 0;
     for (int step = 0; step < 60; ++step) {
       loss = task.loss_and_gradient(x.data(), batch, gradient.data());
-      sgd::step_host(task.layout(), options, x.data(), gradient.data(), momentum.data(), x.data(), true);
+      run_host(sgd::Step{{&task.layout()}, options, x.data(), gradient.data(), momentum.data(), x.data(), true});
     }
     EXPECT_LT(loss, 0.1) << describe(c);
     const Evaluation evaluation = task.evaluate(x.data(), batch);
@@ -328,21 +314,20 @@ TEST(Network, MemorisesAFewImages) {
   }
 }
 
-TEST(Network, RefusesWhatMakesNoNetwork) {
-  EXPECT_THROW(architecture_of({"lenett", Norm::group, {28, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"mlp", Norm::group, {28, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"logistic", Norm::batch, {28, 28, 1}}), Error);
-  EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .norm = Norm::group, .groups = 5}), Error);
+TEST(Network, RejectsInvalidOptions) {
+  EXPECT_THROW(architecture_of({"lenett", "group", {28, 28, 1}}), Error);
+  EXPECT_THROW(architecture_of({"mlp", "group", {28, 28, 1}}), Error);
+  EXPECT_THROW(architecture_of({"logistic", "batch", {28, 28, 1}}), Error);
+  EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .norm = "group", .groups = 5}), Error);
   EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .classes = 1}), Error);
-  EXPECT_THROW(architecture_of({"lenet", Norm::group, {0, 28, 1}}), Error);
-  EXPECT_THROW(architecture_of({"lenet", Norm::group, {6, 6, 1}}), Error);  // nothing is left for the last pooling
-  EXPECT_EQ(test_arrays::refusal([] { architecture_of({"vgg11", Norm::none, {16, 40, 3}}); }),
-            "images of 16x40 are too small for this network: pool5 finds 1x3 pixels where it needs 2x2");
-  EXPECT_THROW(architecture_of({"alexnet", Norm::none, {11, 11, 3}}), Error);
-  for (const Norm norm : {Norm::evo_norm_first, Norm::batch_renorm})
-    EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
-  EXPECT_THROW(parse_norm("groups"), Error);
-  const Case c{"logistic", Norm::none, {4, 4, 1}};
+  EXPECT_THROW(architecture_of({"lenet", "group", {0, 28, 1}}), Error);
+  EXPECT_THROW(architecture_of({"lenet", "group", {6, 6, 1}}), Error);  // nothing is left for the last pooling
+  EXPECT_EQ(test_arrays::refusal([] { architecture_of({"vgg11", "none", {16, 40, 3}}); }),
+            "images of 16x40 are too small for this network: pool5 gets 1x3 pixels but needs 2x2");
+  EXPECT_THROW(architecture_of({"alexnet", "none", {11, 11, 3}}), Error);
+  for (const char* norm : {"evo_norm_first", "batch_renorm"}) EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
+  EXPECT_THROW(find_norm("groups"), Error);
+  const Case c{"logistic", "none", {4, 4, 1}};
   EXPECT_THROW(Network(architecture_of(c), {{1, 2}, {1, 2}}, Kernels::host), Error);
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   const AlignedVector<float> parameters(static_cast<std::size_t>(network.layout().size()));

@@ -1,5 +1,4 @@
-// The papers' networks, which are too large for a look at every tensor: the gradient along a direction that moves all of them against
-// finite differences, production against plain loops; and what of a network depends on the place in the run.
+// Tests of the papers' networks, which are too large to check tensor by tensor, and of layers that depend on the position in the run.
 #include "bench/train/models/network.h"
 #include "bench/train/models/network_cases.h"
 #include "kernels/base/compare.h"
@@ -15,12 +14,12 @@ INSTANTIATE_TEST_SUITE_P(Smallest, PublishedNetworks, testing::ValuesIn(kPublish
 
 int64_t few(const Case& c) { return architecture_of(c).couples_samples() ? 3 : 1; }
 
-// In the direction every tensor has a random part, as long as makes all of them count alike: a wrong gradient of any would show.
+// Checks one directional derivative. The random direction is scaled so that all tensors contribute equally, so an error in any shows.
 TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
   const Case& c = GetParam();
   BasicNetwork<double> network(architecture_of(c), transform_of(c), Kernels::ref);
   const Samples samples(c, few(c), 1);
-  const AlignedVector<double> parameters = lively_parameters<double>(network.layout(), 1);
+  const AlignedVector<double> parameters = random_parameters<double>(network.layout(), 1);
   const HostResult<double> result = run(network, parameters, samples);
   AlignedVector<double> direction(parameters.size());
   Random random(6, 0, 0, Purpose::probe);
@@ -49,12 +48,12 @@ TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
   const double found = (loss_at(step) - loss_at(-step)) / (2 * step);
   RecordProperty("step", fmt::format("{:.2g}", step));
   RecordProperty("slope", fmt::format("{} for {} of {} tensors", found, slope, count));
-  EXPECT_NEAR(found, slope, 1e-4) << "each of " << count << " tensors gives some 0.3";
+  EXPECT_NEAR(found, slope, 1e-4) << "each of " << count << " tensors contributes about 0.3";
 }
 
-TEST_P(PublishedNetworks, ProductionMatchesPlainLoops) { expect_production(GetParam(), few(GetParam())); }
+TEST_P(PublishedNetworks, HostMatchesReference) { expect_host_matches_reference(GetParam(), few(GetParam())); }
 
-/// Of samples that `worker` drew after `before` others.
+/// Runs samples that `worker` drew after `before` others.
 template <class T>
 HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, int worker, int64_t before) {
   HostResult<T> result{0, AlignedVector<T>(parameters.size()), {}};
@@ -65,25 +64,25 @@ HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameter
   return result;
 }
 
-// Without any parameter no class is likelier than another, for any of the three classifiers.
+// With zero parameters, all three classifiers predict the uniform distribution.
 TEST(Auxiliary, ClassifiersAddTheirShareOfTheLoss) {
-  const Case c{"googlenet", Norm::none, {2, 2, 1}};
+  const Case c{"googlenet", "none", {2, 2, 1}};
   Network network(architecture_of(c), transform_of(c), Kernels::host);
   const AlignedVector<float> zeros(static_cast<std::size_t>(network.layout().size()));
   EXPECT_NEAR(run_at(network, zeros, Samples(c, 1, 1), 0, 0).loss, (1 + 2 * 0.3) * std::log(10.0), 1e-5);
 }
 
-TEST(PlaceInTheRun, NamesWhatDropoutDraws) {
-  const Case c{"alexnet", Norm::none, {12, 12, 1}};
+TEST(PositionInRun, KeysTheDropoutMask) {
+  const Case c{"alexnet", "none", {12, 12, 1}};
   Architecture architecture = architecture_of(c), other = architecture;
   other.layer_seed = 1;
-  Network network(architecture, transform_of(c), Kernels::host), of_other_seed(other, transform_of(c), Kernels::host);
+  Network network(architecture, transform_of(c), Kernels::host), reseeded(other, transform_of(c), Kernels::host);
   const Samples samples(c, 4, 1);
-  const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 1);
+  const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 1);
   const double loss = run_at(network, parameters, samples, 2, 8).loss;
   EXPECT_NE(run_at(network, parameters, samples, 3, 8).loss, loss);
   EXPECT_NE(run_at(network, parameters, samples, 2, 12).loss, loss);
-  EXPECT_NE(run_at(of_other_seed, parameters, samples, 2, 8).loss, loss);
+  EXPECT_NE(run_at(reseeded, parameters, samples, 2, 8).loss, loss);
   EXPECT_EQ(run_at(network, parameters, samples, 2, 8).loss, loss);
   const AlignedVector<float> whole = run_at(network, parameters, samples, 2, 8).gradient;
   for (const int64_t samples_at_once : {1, 3}) {
@@ -92,14 +91,14 @@ TEST(PlaceInTheRun, NamesWhatDropoutDraws) {
   }
 }
 
-TEST(PlaceInTheRun, OpensTheLimitsOfBatchRenormalisation) {
-  const Case batch{"lenet", Norm::batch, {12, 12, 1}}, renorm{"lenet", Norm::batch_renorm, {12, 12, 1}};
+TEST(PositionInRun, WidensTheLimitsOfBatchRenormalisation) {
+  const Case batch{"lenet", "batch", {12, 12, 1}}, renorm{"lenet", "batch_renorm", {12, 12, 1}};
   Architecture architecture = architecture_of(renorm);
   architecture.run_samples = 640;
   Network plain(architecture_of(batch), transform_of(batch), Kernels::host), network(architecture, transform_of(renorm), Kernels::host);
   BasicNetwork<double> exact(architecture, transform_of(renorm), Kernels::ref);
   const Samples samples(renorm, 5, 1);
-  const AlignedVector<float> parameters = lively_parameters<float>(network.layout(), 1);
+  const AlignedVector<float> parameters = random_parameters<float>(network.layout(), 1);
   const AlignedVector<double> x(parameters.begin(), parameters.end());
   const double as_batch_norm = run_at(plain, parameters, samples, 0, 0).loss;
   EXPECT_NEAR(run_at(network, parameters, samples, 0, 200).loss, as_batch_norm, 1e-5 * as_batch_norm);

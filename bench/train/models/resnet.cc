@@ -1,14 +1,14 @@
-// Residual networks (He et al., 2016) of blocks of two 3x3 convolutions, or of a 1x1, a 3x3 and a 1x1 with four times the channels; where a
-// block changes the shape, a 1x1 convolution with a norm takes its input along.
+// Residual networks (He et al., 2016). A basic block has two 3x3 convolutions. A bottleneck block has a 1x1, a 3x3 and a 1x1 with four
+// times the channels. If a block changes the shape, its shortcut is a 1x1 convolution with a norm.
 //
 //   resnet20           for 32x32 images, as the quasi-global momentum and RelaySum papers train it: 16, 32 and 64 channels, three blocks
 //                      each. epfml/relaysgd, tasks/models/resnet20.py (from epfml/ChocoSGD); group norm of two groups from
 //                      epfml/quasi-global-momentum
 //   resnet18, 50, 152  torchvision's: 11,689,512, 25,557,032 and 60,192,808 parameters with 1,000 classes. Images below 64 pixels
 //                      would be 1x1 after half of the network: they get a 3x3 stem without pooling, 7,680 weights fewer at 3 channels
-// Convolutions without bias start as N(0, sqrt(2 / (k * k * channels out))), norms at scale 1 and shift 0, the linear layer as torch does:
-// uniform in +-1/sqrt(fan in), its bias too.
-// norm none is this suite's own: the same network with a bias in each convolution, zero at the start, and no norm.
+// Convolutions have no bias and start as N(0, sqrt(2 / (k * k * output channels))). Norms start at scale 1 and shift 0. The linear layer
+// and its bias start uniform in +-1/sqrt(fan-in), as in PyTorch. `--norm none` is our addition: it gives each convolution a
+// zero-initialised bias instead.
 #include <algorithm>
 #include <cmath>
 #include <initializer_list>
@@ -36,11 +36,10 @@ int block(Architecture& net, const std::string& name, int input, int64_t channel
   return conv_norm(net, name + (is_bottleneck ? ".3" : ".2"), at, outputs, is_bottleneck ? 1 : 3, 1, true, residual);
 }
 
-/// `depths`: blocks of each stage. The first stage has `channels`, each further one twice as many and half of the rows.
-Architecture residual(const ModelOptions& options, int64_t channels, std::initializer_list<int> depths, bool is_bottleneck,
-                      int64_t micro_batch) {
-  Architecture net(options.input, options.norm, options.groups, options.frozen_statistics);
-  const bool is_large = channels == 64 && std::min(options.input.h, options.input.w) >= 64;
+/// `depths` lists the blocks per stage. Each stage after the first doubles the channels and halves the resolution.
+void residual(Architecture& net, int classes, int64_t channels, std::initializer_list<int> depths, bool is_bottleneck,
+              int64_t micro_batch) {
+  const bool is_large = channels == 64 && std::min(net.shape(0).h, net.shape(0).w) >= 64;
   int at = conv_norm(net, "stem", 0, channels, is_large ? 7 : 3, is_large ? 2 : 1, true);
   if (is_large) at = net.pool("stem.pool", at, {.kind = pooling::Kind::max, .window = 3, .stride = 2, .pad = 1});
   int number = 0;
@@ -53,19 +52,20 @@ Architecture residual(const ModelOptions& options, int64_t channels, std::initia
   }
   at = net.pool("pool", at, {.kind = pooling::Kind::global_average});
   const Initial initial{Initial::uniform, 1 / std::sqrt(static_cast<double>(net.shape(at).c))};
-  net.linear("fc", at, {.outputs = options.classes, .initial = initial, .initial_bias = initial});
+  net.linear("fc", at, {.outputs = classes, .initial = initial, .initial_bias = initial});
   net.micro_batch = micro_batch;
-  net.finish();
-  return net;
 }
 
+// Micro-batch sizes were measured at 32x32x3. ResNet-20 (1 MB of activations per sample): 16 is 5 % slower than 4, and 1 is 11 % slower.
+// ResNet-18: 4 takes 1.6 times as long as 8, and 16 takes 1.3 times. The deeper networks reuse its size.
+const RegisteredModel kResnet20({"resnet20", "20-layer residual network of 16, 32 and 64 channels, as in the quasi-global momentum paper",
+                                 [](Architecture& net, int classes) { residual(net, classes, 16, {3, 3, 3}, false, 4); }});
+const RegisteredModel kResnet18({"resnet18", "torchvision's ResNet-18; images below 64 pixels get a 3x3 stem without pooling",
+                                 [](Architecture& net, int classes) { residual(net, classes, 64, {2, 2, 2, 2}, false, 8); }});
+const RegisteredModel kResnet50({"resnet50", "torchvision's ResNet-50, with the stems of resnet18",
+                                 [](Architecture& net, int classes) { residual(net, classes, 64, {3, 4, 6, 3}, true, 8); }});
+const RegisteredModel kResnet152({"resnet152", "torchvision's ResNet-152, with the stems of resnet18, as in the ScaDLES paper",
+                                  [](Architecture& net, int classes) { residual(net, classes, 64, {3, 8, 36, 3}, true, 8); }});
+
 }  // namespace
-
-// Micro-batches are measured at 32x32x3. ResNet-20, with 1 MB of activations a sample: 16 are 5 % slower than 4 and 1 is 11 % slower.
-// ResNet-18: 4 are 1.6 times as slow as 8, and 16 are 1.3 times; the deeper ones have its.
-Architecture resnet20(const ModelOptions& options) { return residual(options, 16, {3, 3, 3}, false, 4); }
-Architecture resnet18(const ModelOptions& options) { return residual(options, 64, {2, 2, 2, 2}, false, 8); }
-Architecture resnet50(const ModelOptions& options) { return residual(options, 64, {3, 4, 6, 3}, true, 8); }
-Architecture resnet152(const ModelOptions& options) { return residual(options, 64, {3, 8, 36, 3}, true, 8); }
-
 }  // namespace skewbench::train

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "bench/train/models/models.h"
+
 namespace skewbench::train {
 namespace {
 
@@ -29,6 +31,14 @@ TEST(BuildHash, CountsTheFileOfAVariant) {
   };
   EXPECT_TRUE(counts("lenet5_unpadded"));
   EXPECT_FALSE(counts("lenet"));
+}
+
+TEST(BuildHash, AddingAModelKeepsTheHashOfOthers) {
+  const std::string before = build_hash("d_psgd", "resnet20"), sources = driver_sources + std::string("1  bench/train/models/added.cc\n");
+  const RegisteredModel added({"added_model", "", nullptr}, "bench/train/models/added.cc");
+  EXPECT_EQ(build_hash("d_psgd", "resnet20", sources.c_str()), before);
+  EXPECT_NE(build_hash("d_psgd", "added_model", sources.c_str()), build_hash("d_psgd", "added_model"));
+  EXPECT_EQ(find_model("resnet20").file, "resnet.cc");
 }
 
 }  // namespace

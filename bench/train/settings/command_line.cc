@@ -104,7 +104,7 @@ std::string list_text() {
   const auto add = [&](const char* kind, const auto& table) {
     for (const auto& entry : table) {
       text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.sentence);
-      if constexpr (!std::is_same_v<decltype(entry), const Named&>)
+      if constexpr (requires { entry.parameters; })
         for (const auto& [name, default_value, range, help] : entry.parameters)
           text += fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
     }
@@ -117,9 +117,9 @@ std::string list_text() {
   add("skew", partitions::list_partitioners());
   add("dataset", list_all_datasets());
   add("model", list_all_models());
-  add("norm", std::vector<Named>{{"none", "no normalisation"}, {"batch", "batch norm"}, {"group", "group norm; group:G for G groups"}});
-  for (const DeviceOperation& operation : device_operations())
-    text += fmt::format("operation\t{}\t{}{}\n", operation.name, fmt::join(operation.ideas, ", "), operation.has_vendor ? "; cuDNN" : "");
+  add("norm", norm_table());
+  for (const auto& [name, operation] : device::operations())
+    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.ideas, ", "), operation.has_vendor ? "; cuDNN" : "");
   for (const OptionGroup& group : case_options_and({kExecution}))
     for (const auto& [name, value, help, is_common] : group.options)
       text += fmt::format("option\t{}\t{}{}\n", name, help, value.empty() ? "" : " (default: " + value + ")");

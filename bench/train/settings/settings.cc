@@ -45,13 +45,13 @@ void check_named(const char* kind, const std::string& name, const std::vector<Na
 }
 
 /// "group:8" has the groups behind the name; the other names are the network's.
-Norm parse_norm_option(const std::string& text, int64_t& groups) {
+std::string parse_norm_option(const std::string& text, int64_t& groups) {
   const auto [name, argument, has_argument] = split_argument(text);
-  if (!has_argument) return parse_norm(name);
+  if (!has_argument) return find_norm(name).name;
   REQUIRE(name == "group", "--norm {}: only group takes a number", text);
   groups = parse_integer(argument, "the groups of --norm");
   REQUIRE(groups >= 1, "the groups of --norm must be at least 1, not {}", groups);
-  return Norm::group;
+  return name;
 }
 
 /// "group_norm=two_pass" -> group_norm_forward and group_norm_backward.
@@ -61,13 +61,13 @@ void pin(const std::string& wanted, device::Choice& choice) {
   const std::string name = wanted.substr(0, equals), idea = wanted.substr(equals + 1);
   std::vector<std::string> known;
   bool is_known = false;
-  for (const DeviceOperation& operation : device_operations()) {
-    known.push_back(operation.name);
-    if (operation.name != name && !operation.name.starts_with(name + "_")) continue;
+  for (const auto& [full_name, operation] : device::operations()) {
+    known.push_back(full_name);
+    if (full_name != name && !full_name.starts_with(name + "_")) continue;
     is_known = true;
     if (std::find(operation.ideas.begin(), operation.ideas.end(), idea) == operation.ideas.end())
-      fail_unknown("version of " + operation.name, idea, operation.ideas);
-    REQUIRE(choice.ideas.emplace(operation.name, idea).second, "--kernels names {} twice", operation.name);
+      fail_unknown("version of " + full_name, idea, operation.ideas);
+    REQUIRE(choice.ideas.emplace(full_name, idea).second, "--kernels names {} twice", full_name);
   }
   if (!is_known) fail_unknown("operation of --kernels", name, known);
 }
@@ -149,7 +149,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   const bool on_device = options.text("device") == "cuda";
   if (on_device && options.text("kernels") == "hand") options.set("kernels", "auto");
   if (options.text("norm") == "group:2") options.set("norm", "group");
-  if (options.text("norm") == standard.text("norm") && (!has_images || !has_norms(options.text("model")))) options.set("norm", "none");
+  if (options.text("norm") == standard.text("norm") && (!has_images || !find_model(options.text("model")).has_norms))
+    options.set("norm", "none");
 
   REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
   std::map<std::string, std::string> located;

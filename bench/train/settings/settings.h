@@ -20,7 +20,7 @@ struct Settings {
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
   std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, with file paths
   bool is_quadratics = false, has_images = true;
-  Norm norm = Norm::group;
+  std::string norm = "group";
   int64_t groups = 2;
   int workers = 16;
   topology::Topology topology;

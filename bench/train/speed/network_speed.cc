@@ -29,9 +29,9 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
                        layer.problem.k, layer.problem.r, layer.problem.stride, layer.problem.pad, layer.bias >= 0, layer.relu);
   else if constexpr (std::is_same_v<Kind, LinearLayer>)
     return fmt::format(R"("kind": "linear", "c": {}, "k": {}, "relu": {})", layer.problem.c, layer.problem.k, layer.relu);
-  else if constexpr (std::is_same_v<Kind, GroupNormLayer>)
-    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.problem.c, layer.problem.groups,
-                       layer.problem.affine, layer.problem.relu);
+  else if constexpr (std::is_same_v<Kind, NormLayer>)
+    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.c, layer.groups, layer.scale >= 0,
+                       layer.relu);
   else if constexpr (std::is_same_v<Kind, PoolLayer>)
     return fmt::format(R"("kind": "{}", "window": {}, "stride": {}, "pad": {}, "ceil": {})",
                        std::array{"max", "average", "global_average"}[static_cast<std::size_t>(layer.problem.kind)], layer.problem.window,
@@ -41,11 +41,12 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
                        layer.problem.beta);
   else if constexpr (std::is_same_v<Kind, DropoutLayer>) return fmt::format(R"("kind": "dropout", "p": {})", layer.probability);
   else if constexpr (std::is_same_v<Kind, ConcatenationLayer>) return R"("kind": "concatenation")";
-  else if constexpr (std::is_same_v<Kind, ReluLayer> || std::is_same_v<Kind, JoinLayer>) return R"("kind": "relu")";
-  else throw Error("only networks with group norm or none are compared with PyTorch");
+  else if constexpr (std::is_same_v<Kind, ReluLayer>) return R"("kind": "relu")";
+  else throw Error("a layer has no counterpart in pytorch_steps.py");
 }
 
 void print_as_json(const MeasuredNetwork& c, const Architecture& architecture, double peak) {
+  REQUIRE(!architecture.has_norm() || c.norm == std::string("group"), "only networks with group norm or none are compared with PyTorch");
   std::vector<std::string> layers;
   for (const LayerNode& node : architecture.nodes())
     layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual, node.loss_weight,
@@ -75,7 +76,7 @@ struct Seconds {
 };
 
 bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak) {
-  Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = parse_norm(c.norm)});
+  Architecture architecture = make_architecture(c.model, {.input = c.input, .classes = 10, .norm = c.norm});
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
   const InputTransform transform{std::vector<float>(channels, 127.5f), std::vector<float>(channels, 1 / 64.0f)};
@@ -109,7 +110,7 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     const double start = now(), forward = network.forward_seconds(), backward = network.backward_seconds();
     task.loss_and_gradient(x.data(), batch, gradient.data());
     const double middle = now();
-    sgd::step_host(task.layout(), sgd_options, x.data(), gradient.data(), momentum.data(), x.data(), true);
+    run_host(sgd::Step{{&task.layout()}, sgd_options, x.data(), gradient.data(), momentum.data(), x.data(), true});
     const double end = now();
     return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward, end - middle};
   };
@@ -167,7 +168,8 @@ std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
                                         {"lenet5", "none", kGrey},      {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
                                         {"vgg11", "none", kColour},     {"resnet18", "group", kColour}};
   std::erase_if(found, [&](const MeasuredNetwork& network) { return !model.empty() && network.model != model; });
-  if (found.empty()) found.push_back(has_norms(model) ? MeasuredNetwork{model, "group", kColour} : MeasuredNetwork{model, "none", kGrey});
+  if (found.empty())
+    found.push_back(find_model(model).has_norms ? MeasuredNetwork{model, "group", kColour} : MeasuredNetwork{model, "none", kGrey});
   return found;
 }
 

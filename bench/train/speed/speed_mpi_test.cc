@@ -43,7 +43,7 @@ TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {
   for (const Named& model : list_models()) {
     const MeasuredNetwork network = measured_networks(model.name).front();
     EXPECT_EQ(network.model, model.name);
-    EXPECT_NO_THROW(make_architecture(network.model, {.input = network.input, .norm = parse_norm(network.norm)})) << network.name();
+    EXPECT_NO_THROW(make_architecture(network.model, {.input = network.input, .norm = network.norm})) << network.name();
   }
 }
 

@@ -188,7 +188,7 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
   const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
   if (!memory.on_device() || kernels == Kernels::ref)
     return on_host(std::make_unique<NetworkTask>(std::move(architecture), transform, kernels, settings.threads));
-  return std::make_unique<NetworkTask>(std::move(architecture), transform, make_device_kernels(memory.queue()));
+  return std::make_unique<NetworkTask>(std::move(architecture), transform, memory.queue());
 }
 
 }  // namespace skewbench::train

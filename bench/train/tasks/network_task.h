@@ -8,10 +8,8 @@ namespace skewbench::train {
 
 class NetworkTask : public Task<float> {
  public:
-  NetworkTask(Architecture architecture, const InputTransform& transform, Kernels kernels, int threads = 1)
-      : network_(std::move(architecture), transform, kernels, threads) {}
-  NetworkTask(Architecture architecture, const InputTransform& transform, std::unique_ptr<NetworkKernels<float>> kernels)
-      : network_(std::move(architecture), transform, std::move(kernels)) {}
+  NetworkTask(Architecture architecture, const InputTransform& transform, Backend backend, int threads = 1)
+      : network_(std::move(architecture), transform, backend, threads) {}
 
   const Layout& layout() const override { return network_.layout(); }
   double flops_per_sample() const override { return network_.architecture().flops_per_sample(); }

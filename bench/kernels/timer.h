@@ -1,4 +1,4 @@
-// One contestant with its memory, ready to be checked, timed and counted.
+// Checks, times and counts one contestant.
 #pragma once
 
 #include <memory>
@@ -10,17 +10,17 @@
 
 namespace skewbench::bench_kernels {
 
-class Heat {
+class Timer {
  public:
-  /// Cold: so many copies of the arrays that each call finds its own outside of the cache.
-  Heat(const Contest& contest, const Contestant& contestant, bool is_cold);
-  ~Heat();
+  /// A cold timer rotates through enough copies of the arrays that every call misses the cache.
+  Timer(const Contest& contest, const Contestant& contestant, bool is_cold);
+  ~Timer();
 
-  /// Runs once on fresh outputs. Empty, or what is wrong with the result.
+  /// Runs once on reset outputs. Returns the difference from the reference, or "".
   std::string check();
-  /// Seconds of one call: the mean of so many calls as make a clock's reading long enough, through the copies in turn.
+  /// Returns the seconds per call, averaged over enough calls for the clock to resolve.
   double sample();
-  /// What the launches of one call counted (counting.h).
+  /// Returns the counters of one call (counting.h).
   std::vector<LaunchCount> count();
 
  private:

@@ -1,4 +1,4 @@
-#include "bench/kernels/heat.h"
+#include "bench/kernels/timer.h"
 
 #include <algorithm>
 
@@ -9,7 +9,7 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr double kHostSample_s = 20e-6, kDeviceSample_s = 200e-6;  // a sample is that long at least: clocks resolve less
+constexpr double kHostSample_s = 20e-6, kDeviceSample_s = 200e-6;  // minimum sample length, well above the clock's resolution
 
 int copies_for(const Contest& contest, const Contestant& contestant, bool is_cold) {
   if (!is_cold) return 1;
@@ -18,9 +18,9 @@ int copies_for(const Contest& contest, const Contestant& contestant, bool is_col
 
 }  // namespace
 
-/// Times what is queued on the device, not how fast it is queued: the host needs microseconds for a launch, and many a kernel
-/// is shorter. So the device is held until the host has queued all calls, and only then passes the first event.
-class Heat::DeviceClock {
+/// Times execution on the device without the launch overhead, which exceeds the run time of many kernels. A delay kernel blocks the
+/// stream until the host has enqueued all calls.
+class Timer::DeviceClock {
  public:
   template <class Queue>
   double time(int calls, Queue&& queue) {
@@ -51,28 +51,28 @@ class Heat::DeviceClock {
 
   device::Event start_, end_;
   device::Array<uint32_t> word_{1};
-  double queueing_s_ = 0;  // of a call, as it was the last time
+  double queueing_s_ = 0;  // time to enqueue one call, from the last sample
 };
 
-Heat::Heat(const Contest& contest, const Contestant& contestant, bool is_cold)
+Timer::Timer(const Contest& contest, const Contestant& contestant, bool is_cold)
     : contestant_(contestant), arena_(contest, contestant, copies_for(contest, contestant, is_cold), nullptr) {
   if (contestant.on_device) device_clock_ = std::make_unique<DeviceClock>();
 }
 
-Heat::~Heat() = default;
+Timer::~Timer() = default;
 
-void Heat::wait() const {
+void Timer::wait() const {
   if (contestant_.on_device) device::wait(nullptr);
 }
 
-std::string Heat::check() {
+std::string Timer::check() {
   arena_.reset();
   call(0);
   wait();
   return arena_.check();
 }
 
-double Heat::time(int calls) {
+double Timer::time(int calls) {
   const auto next_call = [&] { call(next_++ % arena_.copies()); };
   if (device_clock_) return device_clock_->time(calls, next_call);
   const double start = train::now();
@@ -80,7 +80,7 @@ double Heat::time(int calls) {
   return train::now() - start;
 }
 
-int Heat::calibrated() {
+int Timer::calibrated() {
   if (calls_ > 0) return calls_;
   time(1);  // warms up
   const double target = device_clock_ ? kDeviceSample_s : kHostSample_s;
@@ -88,12 +88,12 @@ int Heat::calibrated() {
   return calls_;
 }
 
-double Heat::sample() {
+double Timer::sample() {
   const int calls = calibrated();
   return time(calls) / calls;
 }
 
-std::vector<LaunchCount> Heat::count() {
+std::vector<LaunchCount> Timer::count() {
   return count_launches([&] {
     call(0);
     wait();
