@@ -1,4 +1,4 @@
-// Every CUDA version against the reference, byte for byte: every shift of a small image, images around a block.
+// Compares every CUDA version with the reference byte for byte, for all shifts of a small image and sizes near the block size.
 #include "kernels/augment/augment.h"
 
 #include <algorithm>
@@ -14,10 +14,10 @@ using test_arrays::run_version;
 using test_arrays::version_name;
 using Bytes = std::vector<uint8_t>;
 
-// Five numbers an image, as a Change has them.
+// Five values per image, in the order of Change's fields.
 using Changes = std::vector<int32_t>;
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool expect_reference(const device::Version<Augment>& version, const Problem& problem, const Changes& changes) {
   SCOPED_TRACE(fmt::format("{} x {} pixels of {} bytes", problem.h, problem.w, problem.pixel_bytes));
   const int64_t n = std::ssize(changes) / 5;
@@ -35,7 +35,7 @@ bool expect_reference(const device::Version<Augment>& version, const Problem& pr
   return true;
 }
 
-// Images that come in another size, for the version that stretches them.
+// Gives the resizing version a different source size.
 Problem for_version(const device::Version<Augment>& version, Problem problem) {
   if (std::string_view(version.idea) == "bilinear") problem.from_h = problem.h + 1, problem.from_w = std::max<int64_t>(problem.w - 2, 1);
   return problem;
@@ -64,7 +64,7 @@ TEST_P(AugmentCuda, ImagesAroundABlock) {
   for (const Problem& problem :
        {Problem{1, 127, 4}, {1, 128, 4}, {1, 129, 4}, {43, 4, 3}, {1, 127, 1}, {1, 129, 1}, {7, 23, 3}, {32, 32, 3}})
     expect_reference(GetParam(), for_version(GetParam(), problem), changes);
-  expect_reference(GetParam(), {129, 129, 1, 129, 129}, {0, 0, 0, 128, 128});  // the first centres are at 127 256ths
+  expect_reference(GetParam(), {129, 129, 1, 129, 129}, {0, 0, 0, 128, 128});  // the first pixel centres are at 127/256
   for (int64_t i = 0; i < test_arrays::drawn_cases(3, 200); ++i) {
     test_arrays::Draw draw(i);
     Changes drawn;

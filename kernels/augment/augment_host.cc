@@ -1,5 +1,5 @@
-// In place: rows are mirrored by exchanging pixels, then moved as runs of bytes, in the order in which a row is read
-// before it is overwritten. Where images are stretched, two rows are mixed into one, and its pixels then two by two.
+// Mirroring and cropping work in place. Rows are mirrored by swapping pixels, then moved in an order that reads each row before overwriting
+// it. Resizing interpolates between two rows first, then between pairs of pixels.
 #include "kernels/augment/augment.h"
 
 #include <algorithm>
@@ -17,10 +17,10 @@ void mirror_image(const Problem& problem, uint8_t* image) {
       std::swap_ranges(left, left + pixel, right);
 }
 
-// The image's pixel (down + y, right + x) comes to (y, x).
+// Moves pixel (down + y, right + x) to (y, x).
 void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* image) {
   const int64_t row_bytes = problem.row_bytes(), pixel = problem.pixel_bytes;
-  const int64_t columns = std::max<int64_t>(problem.w - std::abs(right), 0);  // that come from inside
+  const int64_t columns = std::max<int64_t>(problem.w - std::abs(right), 0);  // columns whose source is inside the image
   const int64_t to = std::min(std::max<int64_t>(-right, 0), problem.w), from = std::max<int64_t>(right, 0);
   const auto bytes = [pixel](int64_t pixels) { return static_cast<std::size_t>(pixels * pixel); };
   for (int64_t i = 0; i < problem.h; ++i) {
@@ -40,13 +40,13 @@ void shift_image(const Problem& problem, int64_t down, int64_t right, uint8_t* i
 void stretch_image(const Problem& problem, const Change& change, const uint8_t* image, uint8_t* out) {
   const int64_t h = problem.h, w = problem.w, pixel = problem.pixel_bytes, from_h = problem.from_h, from_w = problem.from_w;
   const int64_t row_bytes = from_w * pixel;
-  // Where each column comes from in a mixed row, which ends with a pixel of zeros for those outside.
+  // Source of each column in the interpolated row. Out-of-range sources use a zero pixel at the end of the row.
   struct Column {
     int64_t first, second;
     uint32_t part;
   };
   std::vector<Column> columns;
-  int64_t begin = row_bytes, end = 0;  // what of a row is needed
+  int64_t begin = row_bytes, end = 0;  // the needed range of a row
   const auto find = [&](int column) {
     const int64_t at = column + change.right;
     if (at < 0 || at >= from_w) return row_bytes;
@@ -66,7 +66,7 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     return at < 0 || at >= from_h ? black.data() : image + at * row_bytes;
   };
   const auto mix_columns = [&](auto bytes, uint8_t* to) {
-    for (const auto [left, right, part] : columns) {  // copies: a byte that is written might be any variable's
+    for (const auto [left, right, part] : columns) {  // by value, because byte stores may alias anything
       const uint16_t *const first = mixed.data() + left, *const second = mixed.data() + right;
       for (int64_t b = 0; b < bytes; ++b) to[b] = static_cast<uint8_t>(((256 - part) * first[b] + part * second[b] + 32768) >> 16);
       to += bytes;
@@ -77,7 +77,7 @@ void stretch_image(const Problem& problem, const Change& change, const uint8_t* 
     const uint8_t *const upper = row(at.first), *const lower = row(at.second);
     const auto part = static_cast<uint16_t>(at.part), rest = static_cast<uint16_t>(256 - at.part);
     for (int64_t i = begin; i < end; ++i) mixed[static_cast<std::size_t>(i)] = static_cast<uint16_t>(rest * upper[i] + part * lower[i]);
-    if (pixel == 3) mix_columns(std::integral_constant<int64_t, 3>(), out);  // photographs, with a loop that the compiler unrolls
+    if (pixel == 3) mix_columns(std::integral_constant<int64_t, 3>(), out);  // RGB: lets the compiler unroll the loop
     else mix_columns(pixel, out);
   }
 }

@@ -22,7 +22,7 @@ void run_ref(const Augment& a) {
   const int64_t from_h = problem.stretches() ? problem.from_h : problem.h, from_w = problem.stretches() ? problem.from_w : problem.w;
   for (int64_t i = 0; i < a.n; ++i) {
     const Change& change = a.changes[i];
-    const auto at = [&](int64_t h, int64_t w, int64_t b) {  // of the mirrored image
+    const auto at = [&](int64_t h, int64_t w, int64_t b) {  // reads the mirrored image
       const int64_t row = h + change.down, column = w + change.right;
       const bool is_inside = row >= 0 && row < from_h && column >= 0 && column < from_w;
       const int64_t from = change.mirror ? from_w - 1 - column : column;

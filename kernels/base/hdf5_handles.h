@@ -1,4 +1,4 @@
-// HDF5 with every call checked: an identifier that closes itself, and HDF5's own error text in one sentence of ours.
+// RAII handles and error checking for HDF5. Failed calls throw an Error that includes HDF5's message.
 #pragma once
 
 #include <hdf5.h>
@@ -34,22 +34,22 @@ class Handle {
   herr_t (*close_)(hid_t) = nullptr;
 };
 
-/// Switches off that HDF5 prints its error stack itself; call it before the first call that may fail.
+/// Stops HDF5 from printing its error stack. Call it before the first call that may fail.
 void silence();
 
-/// The most specific message of the failed call before, e.g. "unable to open file: ... No such file or directory".
+/// Returns the most specific message of the last failed call, e.g. "unable to open file: ... No such file or directory".
 std::string error_text();
 
 /// Opens a user's file read-only. The error distinguishes a file that another program has open from a damaged one.
 Handle open_input(const std::string& path);
 
-/// UTF-8 text of any length, which readers such as h5py take for text; they take a fixed length for bytes.
+/// Variable-length UTF-8 string type. Readers such as h5py would return a fixed-length string as bytes.
 Handle text_type();
 
 /// Writes `text` as an attribute of a file, group or dataset.
 void write_text(hid_t object, const std::string& name, const std::string& text);
 
-/// A text attribute of any or of a fixed length; nothing if `object` has none of that name.
+/// Reads a fixed- or variable-length string attribute. Returns nullopt if there is none.
 std::optional<std::string> read_text(hid_t object, const std::string& name);
 
 /// Throws "<sentence>: <HDF5's text>" if the call that returned `status` failed.
@@ -58,7 +58,7 @@ void check(herr_t status, fmt::format_string<Args...> sentence, Args&&... args) 
   if (status < 0) fail("{}: {}", fmt::format(sentence, std::forward<Args>(args)...), error_text());
 }
 
-/// The same for a call that returned an identifier, which it takes.
+/// Like check(), for a call that returns an identifier. Takes ownership of it.
 template <class... Args>
 Handle take(hid_t id, herr_t (*closer)(hid_t), fmt::format_string<Args...> sentence, Args&&... args) {
   if (id < 0) fail("{}: {}", fmt::format(sentence, std::forward<Args>(args)...), error_text());

@@ -1,5 +1,5 @@
-// Every CUDA version against the reference in double, on the same numbers: rows and channels of every awkward number, with ReLU and
-// residual, means that dwarf the spread, outputs over inputs.
+// Compares every CUDA version with the double reference: awkward row and channel counts, ReLU and residual, means much larger than the
+// spread, and in-place calls.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
 namespace skewbench::batch_norm {
@@ -15,8 +15,8 @@ using test_arrays::within;
 template <class Arguments>
 using Version = device::Version<Arguments>;
 
-// Channels that do and do not fill a column of threads or a block; as many rows as leave a lane, a warp, a block or a part with one, and
-// one more or less.
+// Channel counts that do and do not fill a thread column or block. Row counts at and next to the boundaries of a lane, warp, block and
+// part.
 std::vector<Case> all_cases() {
   std::vector<Case> all;
   int i = 0;
@@ -35,7 +35,7 @@ std::vector<Case> all_cases() {
     all.push_back({300, 12, false, false, mean, 0.01, 1e-12});
     all.push_back({333, 7, false, false, mean, 0.01, 1e-12});
   }
-  all.push_back({64, 8, false, false, 0, 1e-3, 1e-6});  // a variance of the size of eps
+  all.push_back({64, 8, false, false, 0, 1e-3, 1e-6});  // variance comparable to eps
   all.push_back({64, 7, false, false, 0, 1e-3, 1e-6});
   for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
@@ -45,7 +45,7 @@ std::vector<Case> all_cases() {
   return all;
 }
 
-// A direction's arguments, with its arrays from `on`.
+// Fills a direction's arguments with arrays allocated in `on`.
 template <class Arrays>
 void arguments_of(const Case& at, const Expected& e, Arrays& on, ForwardTraining& a) {
   a = {at.problem(),      at.rows,      on.in(e.x),  on.exact(e.gamma), on.exact(e.beta), at.add ? on.in(e.residual) : nullptr,
@@ -84,7 +84,7 @@ INSTANTIATE_TEST_SUITE_P(Versions, BatchNormCudaForwardInference, ::testing::Val
 template <class Forward>
 constexpr bool kIsFrozen = std::is_same_v<Forward, ForwardInference>;
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 template <class Forward>
 bool expect_forward(const Version<Forward>& version, const Case& at) {
   SCOPED_TRACE(at.text());
@@ -127,18 +127,18 @@ TEST_P(BatchNormCudaForwardTraining, AConstantGivesTheShift) {
 
 TEST_P(BatchNormCudaForwardTraining, AnOutlierInTheFirstRowDoesNoHarm) {
   NEEDS_DEVICE();
-  const Case at{3000, 4};  // the first row is what a channel's moments are relative to
+  const Case at{3000, 4};  // the first row is the pivot of a channel's moments
   Expected e(at, false);
   e.x[0] = 1e4f, e.x[1] = -1e4f;
   e.compute(at);
   const Call<ForwardTraining> on(at, e);
   on.run(GetParam());
-  // It is 55 standard deviations from the mean: differences from it carry 55 roundings.
+  // The pivot is 55 standard deviations from the mean, so differences from it carry 55 roundings.
   EXPECT_TRUE(compare(on.get(on.a.y), e.y, 55 * kEpsilon, 4 * kEpsilon).ok);
   EXPECT_TRUE(compare(on.get(on.a.variance), e.variance, 0, 55 * kEpsilon).ok);
 }
 
-// In training in its channel, else alone.
+// A NaN affects its whole channel in training, and only its own element in inference.
 template <class Forward>
 void expect_nan_passes_the_relu(const Version<Forward>& version) {
   const Case at{67, 16, true};
@@ -193,7 +193,7 @@ TEST_P(BatchNormCudaForwardInference, YMayBeXOrTheResidualAndRunsAreAlike) {
   expect_in_place_and_runs_alike(GetParam());
 }
 
-// --- backward, through batch statistics and through constants ------------------------------------------------------
+// --- backward, with batch and frozen statistics --------------------------------------------------------------------
 
 struct BackwardVersion {
   Version<Backward> version;
@@ -275,7 +275,7 @@ TEST_P(BatchNormCudaBackward, NanStaysInItsChannelFrozenAlone) {
   for (std::size_t c = 0; c < 16; ++c) EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 5) && std::isnan(dbeta[c]) == (c == 5)) << c;
 }
 
-// --- loops over the grid, ends of arrays, refusals, cuDNN ----------------------------------------------------------
+// --- grid-stride loops, array bounds, rejected problems, cuDNN -----------------------------------------------------
 
 TEST(BatchNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   NEEDS_DEVICE();
@@ -283,7 +283,7 @@ TEST(BatchNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   for (const Case& at : {Case{1500, 4, true, true}, Case{1500, 4, true, false}, Case{1500, 4, false, true}}) {
     EXPECT_TRUE(expect_forward(forward_training_versions()[0], at));
     EXPECT_TRUE(expect_backward(backward_training_versions()[0], at, false));
-    // Into an allocation of y alone: what a pass does to a guard behind it, adding nothing to it, would not be seen.
+    // Use an exact allocation for y. A guard would not reveal an overrun that adds zero to it.
     Call<ForwardTraining> on(at, Expected(at, false));
     device::Array<float> exact(at.size());
     on.a.y = exact.data();
@@ -291,7 +291,7 @@ TEST(BatchNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   }
 }
 
-// Inputs and outputs that fill their allocations: an access of a column beyond c, or of a row beyond the last, is found.
+// Arrays that exactly fill their allocations, so that accesses past the last channel or row are detected.
 struct ExactArrays {
   const float* in(std::span<const float> values) { return inputs.emplace_back(values).data(); }
   const float* exact(std::span<const float> values) { return in(values); }

@@ -1,9 +1,8 @@
-// cuDNN's BatchNormalization functions in spatial mode, on [1, rows, 1, c], with ActivationForward, AddTensor and ActivationBackward for
-// what follows. cuDNN fuses those only for half precision.
+// cuDNN's BatchNormalization in spatial mode on [1, rows, 1, c]. The residual and ReLU use AddTensor, ActivationForward and
+// ActivationBackward, because cuDNN fuses them only for half precision.
 //
-// Differences: cuDNN keeps the unbiased variance, which is scaled back here; backward, it computes the statistics anew from x,
-// because it would take the reciprocal of the deviation where we have the variance. Constant statistics: it has no gradient for
-// them.
+// cuDNN returns the unbiased variance, which is rescaled here. Its backward pass recomputes the statistics from x, because it expects the
+// inverse standard deviation and we store the variance. It has no gradient for frozen statistics.
 #include "kernels/batch_norm/batch_norm.h"
 #include "kernels/device/choice.h"
 #include "kernels/device/cudnn.h"
@@ -18,7 +17,7 @@ using ActivationDescriptor =
 constexpr cudnnBatchNormMode_t kMode = CUDNN_BATCHNORM_SPATIAL;
 constexpr float kOne = 1, kZero = 0;
 
-// Descriptors of [rows, c] and of [c]. The rows are those of one image: cuDNN has had limits on the number of images.
+// Descriptors for [rows, c] and [c]. All rows form one image, because cuDNN has limited the number of images in the past.
 struct Tensors {
   explicit Tensors(const Problem& problem, int64_t rows)
       : whole(device::nhwc_descriptor(1, rows, 1, problem.c)), channels(device::nhwc_descriptor(1, 1, 1, problem.c)) {}
@@ -33,7 +32,7 @@ ActivationDescriptor relu_descriptor() {
 
 template <class Arguments>
 std::string why_not_cudnn(const Arguments& a) {
-  constexpr int64_t kMost = 2147483647;  // cuDNN's extents and strides are ints, and the image's is rows * c
+  constexpr int64_t kMost = 2147483647;  // cuDNN's extents and strides are ints, and the image stride is rows * c
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) return reason;
   if (a.problem.c < 1 || a.rows < 1) return fmt::format("c={} and rows={} must be positive", a.problem.c, a.rows);
   const int64_t size = product({a.rows, a.problem.c});
@@ -43,7 +42,7 @@ std::string why_not_cudnn(const Arguments& a) {
   return "";
 }
 
-// cuDNN does not say that y may be x.
+// cuDNN does not document that y may alias x.
 template <class Forward>
 std::string why_not_forward(const Forward& a) {
   if (const std::string reason = why_not_cudnn(a); !reason.empty()) return reason;
@@ -68,7 +67,7 @@ void add_and_relu(const Forward& a, const Tensors& tensors, device::Stream strea
 void forward_training(const ForwardTraining& a, void*, device::Stream stream) {
   const Tensors tensors(a.problem, a.rows);
   const auto whole = tensors.whole.get(), channels = tensors.channels.get();
-  // With factor 1 the old running statistics count nothing; but nothing times NaN is NaN.
+  // Factor 1 multiplies the old running statistics by 0. Clear them anyway, because 0 * NaN is NaN.
   device::fill_bytes(a.mean, 0, 4 * a.problem.c, stream);
   device::fill_bytes(a.variance, 0, 4 * a.problem.c, stream);
   CUDNN_CALL(cudnnBatchNormalizationForwardTraining(cudnn_on(stream), kMode, &kOne, &kZero, whole, a.x, whole, a.y, channels, a.gamma,
@@ -86,7 +85,7 @@ void forward_inference(const ForwardInference& a, void*, device::Stream stream) 
   add_and_relu(a, tensors, stream);
 }
 
-// Neither does it say that dx may be dy, so the gradient behind the ReLU, or a dy that is dx, has a place of its own.
+// cuDNN does not document that dx may alias dy. The masked gradient, or an aliased dy, therefore needs a separate buffer.
 bool needs_copy(const Backward& a) { return a.problem.relu || a.dx == a.dy; }
 int64_t backward_bytes(const Backward& a) { return needs_copy(a) ? 4 * a.rows * a.problem.c : 0; }
 

@@ -1,10 +1,9 @@
-// Batch norm on the CPU: one register of channels at a time, down all rows.
+// Batch norm on the CPU. Processes one register of channels at a time, over all rows.
 //
-// Precision. A channel's rows are taken in chunks of kChunk. Within a chunk, sums are of x minus the chunk's first row,
-// in float; chunks are merged in double (Chan, Golub & LeVeque, 1983). The first row is one of the samples, hence at most
-// sqrt(kChunk - 1) standard deviations of the chunk from its mean (Samuelson's inequality), so the subtraction in
-// sum(d^2) - sum(d)^2/kChunk loses at most a factor kChunk of precision whatever the mean: 1e4 +- 0.01 is as good as
-// 0 +- 0.01. The batch mean itself is used as high + low part, since a float holds 1e4 to 5e-4 only.
+// Numerics: rows are processed in chunks of kChunk. A chunk sums d = x minus its first row in float, and chunks are merged in double (Chan,
+// Golub & LeVeque, 1983). The first row is within sqrt(kChunk - 1) standard deviations of the chunk's mean (Samuelson's inequality). So
+// sum(d^2) - sum(d)^2/kChunk loses at most a factor kChunk of precision for any mean: 1e4 +- 0.01 is as accurate as 0 +- 0.01. The batch
+// mean is kept as a high and a low part, since a float represents 1e4 only to within 5e-4.
 //
 // Traffic: x twice and y once forward; x, dy (and y with relu) twice and dx once backward.
 #include "kernels/base/lanes.h"
@@ -30,7 +29,7 @@ struct Column {
   SKEWBENCH_INLINE lanes::Float<N> at(int64_t i) const { return load<lanes::Float<N>>(first + i * c); }
 };
 
-/// Calls add(row, sums of one chain) for each row of [begin, end), rows dealt to kChains chains, and returns the chains' sum.
+/// Calls add(row, a chain's sums) for the rows [begin, end), round-robin over kChains chains, then adds up the chains.
 template <int N, class Add>
 SKEWBENCH_INLINE void sum_rows(int64_t begin, int64_t end, lanes::Float<N>& first, lanes::Float<N>& second, Add add) {
   lanes::Float<N> a[kChains] = {}, b[kChains] = {};
@@ -71,7 +70,7 @@ Statistics<N> statistics(const Column<N>& x, int64_t rows) {
 
 template <bool kRelu, class Float>
 SKEWBENCH_INLINE Float after_relu(Float value) {
-  if constexpr (kRelu) return value <= 0.0f ? Float{} : value;  // a NaN stays
+  if constexpr (kRelu) return value <= 0.0f ? Float{} : value;  // NaN propagates
   else return value;
 }
 

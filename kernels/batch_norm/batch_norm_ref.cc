@@ -1,4 +1,4 @@
-// Batch normalisation in plain loops with double accumulators; two passes over x, so a large mean does no harm.
+// Reference batch normalisation with double accumulators. Two passes over x keep it accurate for large means.
 #include "kernels/base/error.h"
 #include "kernels/batch_norm/batch_norm.h"
 
@@ -54,7 +54,7 @@ void run_ref(const BasicForwardInference<T>& a) {
 
 // With xhat = (x - mean) * rstd and g = dy where y > 0 (everywhere without relu):
 //   dbeta = sum g,  dgamma = sum g * xhat,
-//   dx = gamma * rstd * (g - dbeta/rows - xhat * dgamma/rows) through batch statistics, gamma * rstd * g through constants.
+//   dx = gamma * rstd * (g - dbeta/rows - xhat * dgamma/rows) with batch statistics, gamma * rstd * g with frozen ones.
 template <class T>
 void run_ref(const BasicBackward<T>& a) {
   a.problem.validate(a.rows);

@@ -1,5 +1,5 @@
-// Batch norm: hand-computed, central differences, host against reference over rows and channels that do and do not fill a chunk or the
-// registers, means that dwarf the spread.
+// Tests batch norm with hand-computed values and central differences. Compares the host version with the reference for full and partial
+// chunks and registers, and for means much larger than the spread.
 #include "kernels/batch_norm/batch_norm_cases.h"
 
 namespace skewbench::batch_norm {
@@ -66,7 +66,7 @@ TEST(BatchNormRef, GradientsAreCentralDifferences) {
     }
 }
 
-// --- the host version against it -----------------------------------------------------------------------------------
+// --- the host version ----------------------------------------------------------------------------------------------
 
 struct OnHost {
   OnHost(const Case& at, const Expected& e)
@@ -144,12 +144,12 @@ TEST(BatchNormHost, AConstantChannelGivesBetaExactly) {
 }
 
 TEST(BatchNormHost, AnOutlierInTheFirstRowDoesNoHarm) {
-  const Case at{6400, 16, false, false, 0, 1};  // the first row of a chunk is what the chunk's sums are relative to
+  const Case at{6400, 16, false, false, 0, 1};  // the first row is the pivot of a chunk's sums
   Expected e(at, false);
   std::fill_n(e.x.begin(), 16, 1e4f);
   e.compute(at);
   const OnHost got(at, e);
-  // The chunk's sum(d^2) and sum(d)^2/64 agree in all but 1/64 of their size, and each carries some roundings.
+  // Subtracting sum(d)^2/64 from sum(d^2) leaves 1/64 of their size, which amplifies their rounding errors.
   EXPECT_TRUE(compare(got.variance.span(), e.variance, 0, 64 * 4 * kEpsilon).ok);
   EXPECT_TRUE(compare(got.mean.span(), e.mean, 1e-5, 0).ok);
 }

@@ -1,4 +1,4 @@
-// Batch renormalisation on the device against the reference, over counts around a block.
+// Compares CUDA batch renormalisation with the reference, for channel counts near the block size.
 #include "kernels/batch_norm/batch_renorm.h"
 
 #include "kernels/testing/device_arrays.h"

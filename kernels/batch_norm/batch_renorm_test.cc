@@ -1,4 +1,4 @@
-// Batch renormalisation: hand-computed, its formula through batch norm, and its gradients with r and d held.
+// Tests batch renormalisation: hand-computed values, its reduction to batch norm, and its gradients with r and d held constant.
 #include "kernels/batch_norm/batch_renorm.h"
 
 #include "kernels/batch_norm/batch_norm.h"
@@ -25,7 +25,7 @@ TEST(BatchRenormRef, HandComputed) {
   EXPECT_TRUE(test_arrays::same_bits(dgamma, (const float[]){16, -6}));
 }
 
-// y = gamma * (xhat * r + d) + beta and its central differences, r and d as they were at the start.
+// Checks y = gamma * (xhat * r + d) + beta and its central differences, with r and d fixed at their initial values.
 TEST(BatchRenormRef, IsBatchNormWithAnotherScaleAndShift) {
   constexpr int64_t kRows = 7, c = 3;
   const Problem problem{c, 1e-3};

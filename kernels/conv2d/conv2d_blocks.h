@@ -1,4 +1,4 @@
-// What convolutions of our own share: a zero-padded copy of an image, filters in blocks of output channels, the bias's gradient.
+// Helpers for the hand-written host convolutions: zero-padded images, filters blocked by output channel, and the bias gradient.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 namespace skewbench::conv2d {
 
-/// The image with its padding written out: [h + 2 pad][w + 2 pad][c].
+/// An image with explicit zero padding: [h + 2 pad][w + 2 pad][c].
 class PaddedImage {
  public:
   explicit PaddedImage(const Problem& problem)
@@ -30,7 +30,7 @@ class PaddedImage {
   AlignedVector<float> values_;
 };
 
-// Where the versions that are made of blocks were measured to win.
+// Targets on which the blocked versions were measured to be faster.
 #if defined __AVX2__ && defined __FMA__ && !defined __AVX512F__
 inline constexpr bool kIsMeasured = true;
 #else
@@ -40,10 +40,10 @@ inline constexpr bool kIsMeasured = false;
 inline constexpr int kLanes = lanes::kWidth;
 using Lanes = lanes::Float<kLanes>;
 inline constexpr int kBlock = 2 * kLanes;                 // output channels
-inline constexpr int kTile = lanes::kHasAvx512 ? 12 : 6;  // outputs or taps; 6: 12 sums, 2 of the filter and an input in 16 registers
+inline constexpr int kTile = lanes::kHasAvx512 ? 12 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
 
-/// kTile outputs x kBlock channels. offsets: where in x each output's first input is. filter [r][s*c][kBlock]; bias and y at the first
-/// of these channels.
+/// Computes kTile outputs x kBlock channels. `offsets` locates each output's first input in x. `filter` is [r][s*c][kBlock]. `bias` and `y`
+/// point to the block's first channel.
 inline void forward_block(const Problem& problem, const float* x, const int64_t* offsets, int64_t pitch, const float* filter,
                           const float* bias, bool relu, float* y) {
   const int64_t taps = problem.s * problem.c;
@@ -64,12 +64,12 @@ inline void forward_block(const Problem& problem, const float* x, const int64_t*
     lanes::unrolled<kTile>([&](auto i) { from[i] += pitch; });
   }
   lanes::unrolled<kSums>([&](auto at) {
-    const Lanes value = relu ? (sum[at] <= 0.0f ? Lanes{} : sum[at]) : sum[at];  // a NaN stays
+    const Lanes value = relu ? (sum[at] <= 0.0f ? Lanes{} : sum[at]) : sum[at];  // NaN propagates
     lanes::store(y + at / 2 * problem.k + at % 2 * kLanes, value);
   });
 }
 
-/// Adds to gradient [kTile][kBlock], from tap `begin` on, the sum over `rows` rows of outputs of dy times the kTile inputs from x on.
+/// Accumulates dy times the kTile inputs at x, over `rows` output rows, into gradient [kTile][kBlock]. Skips taps below `begin`.
 inline void gradient_block(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy, int64_t begin,
                            float* gradient) {
   const int64_t q_extent = problem.q(), step = problem.c * problem.stride, k = problem.k;
@@ -91,7 +91,7 @@ inline void gradient_block(const Problem& problem, int64_t rows, const float* x,
   });
 }
 
-/// Calls visit(index in [k][r*s*c], index in [k / block][r*s*c][block]) for each element of a filter, in pieces that stay in the cache.
+/// Calls visit(index in [k][r*s*c], index in [k / block][r*s*c][block]) for each filter element, in cache-sized pieces.
 template <class Visit>
 void for_filter_in_blocks(const Problem& problem, int64_t block, Visit visit) {
   constexpr int64_t kPiece = 64;
@@ -103,7 +103,7 @@ void for_filter_in_blocks(const Problem& problem, int64_t block, Visit visit) {
           visit((first + k) * taps + tap, first * taps + tap * block + k);
 }
 
-/// dfilter [k,r,s,c] and dbias [k] (may be null) from the sums in blocks.
+/// Writes dfilter [k,r,s,c] and dbias [k] (may be null) from the blocked sums.
 inline void hand_over(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient, float* dfilter,
                       float* dbias) {
   for_filter_in_blocks(problem, block, [=](int64_t to, int64_t from) { dfilter[to] = gradient[from]; });
@@ -111,7 +111,7 @@ inline void hand_over(const Problem& problem, int64_t block, const float* gradie
     for (int64_t k = 0; k < problem.k; ++k) dbias[k] = bias_gradient[k];
 }
 
-/// Adds to gradient [k] the sum of `count` outputs' dy. k is a multiple of 16.
+/// Accumulates dy of `count` outputs into gradient [k]. k must be a multiple of 16.
 inline void add_bias_gradient(int64_t count, int64_t k, const float* dy, float* gradient) {
   using Float = lanes::Float<lanes::kWidth>;
   for (int64_t first = 0; first < k; first += lanes::kWidth) {

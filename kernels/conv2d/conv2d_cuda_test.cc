@@ -1,5 +1,5 @@
-// Every CUDA version of every direction against the reference: edges of images, tiles and splits, strides, channels that do and do not
-// allow 16-byte accesses.
+// Compares every CUDA version and direction with the reference: edges of images, tiles and splits, strides, and channel counts with and
+// without 16-byte accesses.
 #include "kernels/conv2d/conv2d_versions.h"
 
 #include "kernels/conv2d/conv2d.h"
@@ -17,7 +17,7 @@ struct Case {
 };
 
 const Case kCases[] = {
-    // one element of everything; image edges; strides that do and do not divide, and one that is larger than the image
+    // all extents 1; image edges; strides that do and do not divide the image, or exceed it
     {1, {1, 1, 1, 1, 1, 1, 1, 0}},
     {2, {2, 3, 2, 2, 3, 3, 2, 1}},
     {1, {5, 7, 3, 5, 2, 3, 1, 1}},
@@ -26,23 +26,23 @@ const Case kCases[] = {
     {1, {3, 3, 4, 4, 3, 3, 5, 1}},
     {2, {7, 7, 3, 8, 1, 1, 2, 0}},
     {1, {6, 6, 4, 4, 3, 3, 2, 1}},
-    // more than a tile of 64: of output channels, of input channels, of pixels
+    // more than one tile of 64 output channels, input channels or pixels
     {2, {6, 6, 8, 68, 3, 3, 2, 0}},
     {1, {4, 4, 68, 4, 1, 1, 1, 0}},
     {1, {1, 66, 5, 66, 1, 1, 1, 0}},
     {1, {6, 7, 37, 39, 1, 1, 1, 0}},
-    // depths that are split (from 256 on): forward, input gradient without and with a stride, filter gradient
+    // split depths (256 or more): forward, input gradient without and with a stride, filter gradient
     {1, {5, 5, 32, 8, 3, 3, 1, 1}},
     {1, {5, 5, 8, 32, 3, 3, 1, 1}},
     {1, {6, 5, 4, 64, 3, 3, 2, 1}},
     {8, {6, 6, 4, 8, 3, 3, 1, 1}},
     {1, {17, 17, 1, 5, 3, 3, 1, 1}},
-    // sums one longer than a tile's 16
+    // depths of one step (16) plus one
     {1, {17, 1, 17, 17, 1, 1, 1, 0}},
-    // 16 bytes at a time, edges of the image in both halves of a tile: of 64 pixels, in the first step of 16 and in later ones
+    // 16-byte accesses with image edges in both halves of a 64-pixel tile, in the first and in later steps
     {2, {4, 5, 4, 4, 2, 2, 1, 1}},
     {1, {5, 7, 4, 4, 3, 3, 1, 1}},
-    // with one output channel the filter's array ends behind the last tap: parts of the input gradient have 4 to 9 taps, and 16 to 25
+    // one output channel, so the filter array ends at the last tap; input gradient parts have 4 to 9 and 16 to 25 taps
     {1, {5, 5, 1, 1, 5, 5, 2, 2}},
     {1, {5, 5, 4, 1, 5, 5, 2, 0}},
     {1, {9, 9, 1, 1, 9, 9, 2, 0}},
@@ -71,7 +71,7 @@ const Shapes<Case> kShapes{.all = cases(),
                            // Split forward, in the input gradient, and in the filter gradient.
                            .random = {{1, {5, 5, 32, 8, 3, 3, 1, 1}}, {1, {5, 4, 4, 64, 3, 3, 2, 1}}, {1, {17, 16, 3, 8, 2, 2, 1, 0}}},
                            .extra = {{1, {3, 3, 4, 8, 3, 3, 1, 1}}, {1, {2, 2, 32, 4, 3, 3, 1, 1}}, {1, {16, 16, 1, 4, 1, 1, 1, 0}}},
-                           // 27, 36, 9 and 12 terms: the end is in the first step or the second, with 16-byte accesses in every other case.
+                           // 27, 36, 9 and 12 terms, which end in the first or second step. Every second case uses 16-byte accesses.
                            .unpadded = {{1, {4, 5, 3, 5, 3, 3, 1, 0}},
                                         {1, {4, 5, 4, 4, 3, 3, 1, 0}},
                                         {1, {2, 5, 3, 5, 1, 3, 1, 0}},

@@ -1,10 +1,10 @@
-// Convolution of images with few channels. Idea: lanes are output channels. In NHWC the s*c inputs under one filter row
-// are contiguous, so a filter row is one loop of "broadcast an input, multiply by a register of filters, add".
+// Convolution for few input channels, vectorised over output channels. In NHWC the s*c inputs under a filter row are contiguous, so each
+// filter row is one loop that broadcasts an input and multiply-adds it with a register of filter values.
 //
 // Forward: a tile of kTile outputs of one row x 16 or 32 output channels stays in registers over all r*s*c taps.
 // Filter gradient: the s*c taps of one filter row x 16 or 32 output channels stay in registers over a strip of output
 // rows; strips are short enough that their dy stays in the first-level cache for all r filter rows.
-// Both read a zero-padded copy of one image, so no loop knows of edges.
+// Both read a zero-padded copy of one image, so the loops need no edge handling.
 //
 // Numerics: forward sums taps in order r, s, c in float; the gradient sums strips of about kStripFloats / k outputs, then
 // the strips in order. Deterministic.
@@ -27,13 +27,13 @@ using lanes::load;
 using lanes::store;
 using Float = lanes::Float<kWidth>;
 
-// Without AVX-512 takes() refuses everything; the least of each template is compiled all the same (the rest takes 20 s there).
+// Without AVX-512 this version is never used, so instantiate only the smallest templates. The rest would take 20 s to compile.
 constexpr int kMaxChannels = lanes::kHasAvx512 ? 4 : 1;
-constexpr int kMaxTaps = lanes::kHasAvx512 ? 10 : 1;  // of a filter row: 10 taps x 2 registers + 2 of dy + 1 of 32
-constexpr int64_t kStripFloats = 6 * 1024;            // of dy: 24 KB, half of a 48 KB first-level cache
+constexpr int kMaxTaps = lanes::kHasAvx512 ? 10 : 1;  // per filter row; 10 x 2 sums + 2 for dy + 1 input fit 32 registers
+constexpr int64_t kStripFloats = 6 * 1024;            // 24 KB of dy, half of a 48 KB L1 cache
 
-/// kTile outputs of one row, kRegisters * 16 output channels. x: the inputs of the first output; filter, bias, y: at the
-/// first of these output channels.
+/// Computes kTile outputs of one row for kRegisters * 16 output channels. x points to the first output's inputs. filter, bias and y point
+/// to the first of these channels.
 template <int kChannels, int kTile, int kRegisters>
 void forward_tile(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias, bool relu, float* y) {
   const int64_t taps = problem.s * kChannels, k = problem.k;
@@ -42,8 +42,8 @@ void forward_tile(const Problem& problem, const float* x, int64_t pitch, const f
   lanes::unrolled<kSums>([&](auto at) { sum[at] = bias ? load<Float>(bias + at % kRegisters * kWidth) : Float{}; });
   for (int64_t r = 0; r < problem.r; ++r, x += pitch)
     for (int64_t tap = 0; tap < taps; ++tap, filter += k) {
-      // Neighbouring taps read the same inputs. GCC's predictive commoning would carry them over in registers, of which
-      // there are none left, and spill; reading them again from the first-level cache costs nothing.
+      // Adjacent taps read the same inputs. GCC's predictive commoning would keep them in registers and cause spills. Reloading them from
+      // L1 is free.
       asm volatile("" : : : "memory");
       lanes::unrolled<kSums>([&](auto at) {
         const Float value = broadcast<Float>(x[tap + at / kRegisters * kChannels]);
@@ -51,12 +51,12 @@ void forward_tile(const Problem& problem, const float* x, int64_t pitch, const f
       });
     }
   lanes::unrolled<kSums>([&](auto at) {
-    const Float value = relu ? (sum[at] <= 0.0f ? Float{} : sum[at]) : sum[at];  // a NaN stays
+    const Float value = relu ? (sum[at] <= 0.0f ? Float{} : sum[at]) : sum[at];  // NaN propagates
     store(y + at / kRegisters * k + at % kRegisters * kWidth, value);
   });
 }
 
-/// One row of outputs, in tiles of 16 / kRegisters and powers of two below.
+/// Computes one output row in tiles of 16 / kRegisters, then in smaller powers of two.
 template <int kChannels, int kRegisters>
 void forward_row(const Problem& problem, const float* x, int64_t pitch, const float* filter, const float* bias, bool relu, float* y) {
   int64_t q = 0;
@@ -83,14 +83,14 @@ void forward_image(const Problem& problem, const PaddedImage& image, const float
   }
 }
 
-/// [c - 1]
+/// Dispatch table, indexed by c - 1.
 template <int... kChannelsMinusOne>
 constexpr auto forward_images(std::integer_sequence<int, kChannelsMinusOne...>) {
   return std::array{forward_image<kChannelsMinusOne + 1>...};
 }
 constexpr auto kForwardImage = forward_images(std::make_integer_sequence<int, kMaxChannels>());
 
-/// Adds to gradient [kTaps][k] the sum over `rows` rows of outputs of dy times the kTaps inputs from x on.
+/// Accumulates dy times the kTaps inputs at x, over `rows` output rows, into gradient [kTaps][k].
 template <int kTaps, int kRegisters>
 void gradient_strip(const Problem& problem, int64_t rows, const float* x, int64_t pitch, const float* dy, float* gradient) {
   const int64_t q_extent = problem.q(), c = problem.c, k = problem.k;
@@ -111,15 +111,15 @@ void gradient_strip(const Problem& problem, int64_t rows, const float* x, int64_
 
 using GradientStrip = void (*)(const Problem&, int64_t, const float*, int64_t, const float*, float*);
 
-/// [registers - 1][taps - 1]
+/// Dispatch table, indexed by [registers - 1][taps - 1].
 template <int... kTapsMinusOne>
 constexpr std::array<std::array<GradientStrip, kMaxTaps>, 2> gradient_strips(std::integer_sequence<int, kTapsMinusOne...>) {
   return {{{gradient_strip<kTapsMinusOne + 1, 1>...}, {gradient_strip<kTapsMinusOne + 1, 2>...}}};
 }
 constexpr auto kGradientStrips = gradient_strips(std::make_integer_sequence<int, kMaxTaps>());
 
-// Without AVX-512 the sums of a tile, two registers each, do not fit the 16 there are: 0.23 of oneDNN's speed where that was
-// measured (lenet.conv1, resnet20.stem and vgg11.conv1 on AVX2), and oneDNN was within 15 % of the core's peak.
+// Without AVX-512 each sum takes two registers and a tile does not fit into 16. Measured on AVX2 (lenet.conv1, resnet20.stem, vgg11.conv1),
+// this version reached 0.23 of oneDNN's speed, and oneDNN was within 15 % of the core's peak.
 bool takes(const Problem& problem) {
   return lanes::kHasAvx512 && problem.stride == 1 && problem.c <= kMaxChannels && problem.k % kWidth == 0;
 }

@@ -1,5 +1,5 @@
-// Convolution on the CPU through oneDNN: plain NHWC tensors, the filter in the layout that oneDNN prefers. Forward and filter
-// gradient take a version of our own where one has won (own_version()).
+// Convolution on the CPU with oneDNN, using NHWC tensors and oneDNN's preferred filter layout. Hand-written versions replace oneDNN where
+// they were measured to be faster (own_version()).
 #include "kernels/base/aligned.h"
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/products/dnnl_support.h"
@@ -19,7 +19,7 @@ using tag = dnnl::memory::format_tag;
 constexpr auto kFloat = dnnl::memory::data_type::f32;
 constexpr auto kAlgorithm = dnnl::algorithm::convolution_direct;
 
-/// Copies a filter between KRSC and another layout of oneDNN's; nothing to do where the two are the same.
+/// Reorders a filter between KRSC and a oneDNN layout. Does nothing if the layouts are equal.
 class Relayout {
  public:
   Relayout() = default;
@@ -44,7 +44,7 @@ class Relayout {
   std::size_t bytes_ = 0;
 };
 
-/// The filter as one direction wants it. Fixed by the first plan of that direction.
+/// The filter in one direction's layout, which that direction's first plan determines.
 struct LaidOutFilter {
   desc layout;         // empty until the first plan
   bool plain = false;  // layout is KRSC: the caller's array is used in place
@@ -69,17 +69,17 @@ struct LaidOutFilter {
 
 struct FilterGradient {
   Plan plan;
-  bool plain = false;      // the gradient comes out as KRSC
-  std::size_t floats = 0;  // of the gradient in oneDNN's layout
-  Relayout relayout;       // else from there to KRSC
+  bool plain = false;      // oneDNN writes the gradient as KRSC
+  std::size_t floats = 0;  // size of the gradient in oneDNN's layout
+  Relayout relayout;       // reorders it to KRSC unless `plain`
 };
 
-/// The convolution of dy that gives dx, at stride 1: with the filter turned by 180 degrees.
+/// At stride 1, dx is the convolution of dy with the filter rotated by 180 degrees. Returns that problem.
 Problem turned_problem(const Problem& problem) {
   return {problem.p(), problem.q(), problem.k, problem.c, problem.r, problem.s, 1, problem.r - 1 - problem.pad};
 }
 
-/// KRSC -> CRSK, turned.
+/// KRSC -> CRSK, rotated by 180 degrees.
 AlignedVector<float> turn_filter(const Problem& problem, const float* filter) {
   const int64_t taps = problem.r * problem.s, c = problem.c, k = problem.k;
   AlignedVector<float> turned(static_cast<std::size_t>(problem.filter_size()));
@@ -101,19 +101,19 @@ const OwnVersion* own_version(const Problem& problem) {
 struct HostPlan::State {
   Problem problem;
   bool has_bias, relu;
-  const OwnVersion* own = nullptr;              // forward and gradients without oneDNN; then
-  AlignedVector<float> own_filter, own_turned;  // take the places of forward_filter and backward_filter,
+  const OwnVersion* own = nullptr;              // hand-written version, or null for oneDNN
+  AlignedVector<float> own_filter, own_turned;  // its forward_filter and backward_filter
   bool own_filter_current = false, own_turned_current = false;
   LaidOutFilter forward_filter, backward_filter;
   std::map<int64_t, Plan> forward_plans, backward_input_plans;
   std::map<int64_t, FilterGradient> backward_filter_plans;
-  AlignedVector<float> filter_gradient;  // before its re-layout
+  AlignedVector<float> filter_gradient;  // in oneDNN's layout
 
   desc krsc() const { return desc({problem.k, problem.c, problem.r, problem.s}, kFloat, tag::ohwi); }
   desc any_filter() const { return desc({problem.k, problem.c, problem.r, problem.s}, kFloat, tag::any); }
   desc x(int64_t n) const { return desc({n, problem.c, problem.h, problem.w}, kFloat, tag::nhwc); }
   desc y(int64_t n) const { return desc({n, problem.k, problem.p(), problem.q()}, kFloat, tag::nhwc); }
-  desc bias_vector() const { return has_bias ? desc({problem.k}, kFloat, tag::a) : desc(); }  // empty: without one
+  desc bias_vector() const { return has_bias ? desc({problem.k}, kFloat, tag::a) : desc(); }  // empty without a bias
   dnnl::memory::dims strides() const { return {problem.stride, problem.stride}; }
   dnnl::memory::dims pads() const { return {problem.pad, problem.pad}; }
 

@@ -1,4 +1,4 @@
-// Convolution in plain loops with double accumulators: the definition that every other version is compared with.
+// Reference convolution with double accumulators. All other versions are tested against it.
 #include "kernels/base/error.h"
 #include "kernels/conv2d/conv2d.h"
 
@@ -10,7 +10,7 @@ namespace skewbench::conv2d {
 double Problem::flops_forward(int64_t n) const { return 2.0 * double(n) * double(p()) * double(q()) * double(filter_size()); }
 
 double Problem::least_flops_forward(int64_t n) const {
-  const auto on_image = [this](int64_t outputs, int64_t taps, int64_t extent) {  // pairs of an output and a tap, along one side
+  const auto on_image = [this](int64_t outputs, int64_t taps, int64_t extent) {  // in-bounds (output, tap) pairs on one axis
     int64_t pairs = 0;
     for (int64_t i = 0; i < outputs; ++i) {
       const int64_t first = i * stride - pad;
@@ -36,8 +36,8 @@ void Problem::validate() const {
 
 namespace {
 
-/// Calls tap(index of the output element, index of the filter element, index of the input element) for every product of
-/// the definition whose input element lies inside the image, in ascending order of n, p, q, k, r, s, c.
+/// Calls tap(output index, filter index, input index) for every product whose input is inside the image, in ascending order of n, p, q, k,
+/// r, s, c.
 template <class Tap>
 void for_each_tap(const Problem& problem, int64_t n_extent, Tap tap) {
   const auto [h, w, c, k, r, s, stride, pad] = problem;

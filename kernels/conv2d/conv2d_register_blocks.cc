@@ -1,9 +1,9 @@
-// Convolution whose sums stay in registers. Idea: a block is a few outputs x two registers of output channels; for each tap and
-// input channel it loads two registers of the filter, broadcasts an input for each output, and multiplies and adds.
+// Register-blocked convolution. A block is a few outputs x two registers of output channels. For each tap and input channel, it loads two
+// filter registers and multiply-adds them with one broadcast input per output.
 //
-// Forward: the outputs of a block are neighbours in memory, over the end of a row, too. Each has a pointer to its first input, and
-// in NHWC the s*c inputs under one filter row are contiguous, so strides and edges cost nothing in the loop.
-// Filter gradient: the block is a few of the s*c taps of one filter row x two registers; it stays over a strip of output rows.
+// Forward: a block's outputs are consecutive in memory and may span rows. Each has a pointer to its first input. In NHWC the s*c inputs
+// under a filter row are contiguous, so strides and edges cost nothing in the loop.
+// Filter gradient: a block is a few of a filter row's s*c taps x two registers, accumulated over a strip of output rows.
 // Both read a zero-padded copy of one image.
 //
 // Numerics: outputs sum taps in order r, s, c in float; the gradient sums strips of about kStripPixels outputs, then the strips in
@@ -23,11 +23,11 @@ using lanes::broadcast;
 using lanes::load;
 using lanes::store;
 
-constexpr int64_t kStripPixels = 128;  // with 16 channels each 8 KB of x and of dy
+constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 
-// Measured on an AMD EPYC 7003 with AVX2 (kernels/conv2d/README.md): with 3x3 filters 6 to 28 % quicker than oneDNN forward and 17 to 29 %
-// for the filter gradient. 5x5 on small images and 1x1 are oneDNN's: it skips taps on the padding, and with one tap there is
-// little to compute for each output that is stored. With AVX-512 nothing was measured, and oneDNN stays.
+// Measured on an AMD EPYC 7003 with AVX2 (host_timings.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the
+// filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1, which has little work per stored
+// output. AVX-512 was not measured and uses oneDNN.
 bool takes(const Problem& problem) {
   return kIsMeasured && problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 &&
          problem.p() * problem.q() >= kTile;
@@ -48,7 +48,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* blo
     image.fill(x + i * problem.x_size(1));
     for (int64_t k = 0; k < problem.k; k += kBlock)
       for (int64_t tile = 0; tile < outputs; tile += kTile) {
-        const int64_t first = std::min(tile, outputs - kTile);  // the last computes some again, to the same bits
+        const int64_t first = std::min(tile, outputs - kTile);  // the last tile overlaps and recomputes identical values
         forward_block(problem, image.data(), offsets.data() + first, image.pitch(), blocks + k * taps, bias ? bias + k : nullptr, relu,
                       y + first * problem.k + k);
       }
@@ -69,7 +69,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
       for (int64_t k = 0; k < problem.k; k += kBlock)
         for (int64_t r = 0; r < problem.r; ++r)
           for (int64_t tile = 0; tile < row_taps; tile += kTile) {
-            const int64_t first = std::min(tile, row_taps - kTile);  // the last skips what was summed before
+            const int64_t first = std::min(tile, row_taps - kTile);  // the last tile skips taps that are already summed
             gradient_block(problem, rows, image.data() + (p * problem.stride + r) * image.pitch() + first, image.pitch(), slopes + k,
                            tile - first, gradient.data() + (k * problem.r + r * kBlock) * row_taps + first * kBlock);
           }

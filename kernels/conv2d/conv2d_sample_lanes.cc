@@ -1,7 +1,7 @@
-// Convolution with too few channels to fill a register, as in LeNet-5. Idea: the eight lanes of a register are eight samples.
+// Convolution with too few channels to fill a register, as in LeNet-5. Vectorises over eight samples instead.
 //
 // Images are transposed into that form and back. In between, each direction is a matrix product over pixels, taps and output channels.
-// The input under a tap of a pixel lies at the sum of two offsets into the zero-padded image, so no loop knows of edges or strides.
+// An input's address in the zero-padded image is a pixel offset plus a tap offset, so the loops need no edge or stride handling.
 //
 // Numerics: all sums are in float and in a fixed order. The filter gradient adds its eight lanes last.
 #include "kernels/base/aligned.h"
@@ -20,7 +20,7 @@ using lanes::load;
 using lanes::store;
 
 constexpr int64_t kSamples = 8;
-using Samples = lanes::Float<kSamples>;  // one value of each
+using Samples = lanes::Float<kSamples>;  // one value per sample
 using Offsets = std::vector<int64_t>;
 
 /// to[column * to_pitch + row] = from[row * from_pitch + column]
@@ -55,7 +55,7 @@ class Interleaved {
       : h_(h), row_(w * c), pitch_((w + 2 * pad) * c * kSamples), corner_(pad * (pitch_ + c * kSamples)),
         values_(std::size_t((h + 2 * pad) * pitch_)) {}
 
-  /// Takes the samples from `first` on out of images [n,h,w,c].
+  /// Reads the samples that start at `first` from images [n,h,w,c].
   void read(const float* images, int64_t first, int64_t n) {
     if (n - first < kSamples) clear();
     for (int64_t i = 0; i < h_; ++i)
@@ -129,7 +129,7 @@ template <class B, class Emit>
 
 void add_to(float* total, Samples value) { store(total, load<Samples>(total) + value); }
 
-// The shapes of LeNet-5 and their neighbours. Sixteen output channels over up to four input channels fill registers without a transpose.
+// Shapes similar to LeNet-5. Sixteen output channels with up to four input channels fill registers without a transpose.
 bool takes([[maybe_unused]] const Problem& problem) {
 #if defined __AVX2__ && defined __FMA__
   return problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
@@ -148,7 +148,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
   const auto weight = [=](int64_t channel, int64_t tap) { return broadcast<Samples>(filter[channel * taps + tap]); };
   const auto keep = [=, out = of.y.data()](int64_t pixel, int64_t channel, Samples sum) {
     if (bias) sum += bias[channel];
-    store(out + (pixel * k + channel) * kSamples, relu ? (sum <= 0.0f ? Samples{} : sum) : sum);  // a NaN stays
+    store(out + (pixel * k + channel) * kSamples, relu ? (sum <= 0.0f ? Samples{} : sum) : sum);  // NaN propagates
   };
   for (int64_t first = 0; first < n; first += kSamples) {
     of.x.read(x, first, n);
@@ -177,7 +177,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
   constexpr int64_t kStrip = 100;  // pixels whose x and dy stay in the cache for all taps
   Operands of(problem);
   const int64_t taps = std::ssize(of.taps), pixels = std::ssize(of.pixels), k = problem.k;
-  AlignedVector<float> sums(std::size_t((k * taps + k) * kSamples));  // of the filter, then of the bias
+  AlignedVector<float> sums(std::size_t((k * taps + k) * kSamples));  // filter gradient, then bias gradient
   const auto add = [=, out = sums.data()](int64_t tap, int64_t channel, Samples sum) {
     add_to(out + (channel * taps + tap) * kSamples, sum);
   };

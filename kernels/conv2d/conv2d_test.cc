@@ -29,7 +29,7 @@ TEST(Conv2dRef, HandComputed) {
   const float want[] = {1000.5f, 2100.5f, 200.5f, 3010.5f, 4321.5f, 402.5f, 30.5f, 43.5f, 4.5f};
   EXPECT_TRUE(same_bits(y, want));
 
-  const float dy[] = {1, 0, 0, 0, 1, 0, 0, 0, 2};  // y[0,0] sees x[0,0] with 1000; y[1,1] all; y[2,2] sees x[1,1] with 1
+  const float dy[] = {1, 0, 0, 0, 1, 0, 0, 0, 2};  // y[0,0] = 1000 x[0,0]; y[1,1] uses all of x; y[2,2] = 1 x[1,1]
   float dx[4], dfilter[4], dbias[1];
   run_ref(BackwardInput{problem, 1, dy, filter, dx});
   const float want_dx[] = {1001, 10, 100, 1002};
@@ -41,7 +41,7 @@ TEST(Conv2dRef, HandComputed) {
 }
 
 TEST(Conv2dRef, DeltaFilterShifts) {
-  // A 3x3 filter with its one at (0, 2) for k == c moves every channel one row down and one column left.
+  // A 3x3 filter with a single 1 at (0, 2) for k == c shifts every channel one row down and one column left.
   const Problem problem{5, 7, 2, 2, 3, 3, 1, 1};
   const auto x = normals<float>(problem.x_size(2), 0);
   Array<float> filter(std::size_t(problem.filter_size())), y(std::size_t(problem.y_size(2)));
@@ -60,7 +60,7 @@ TEST(Conv2dRef, LeastFlopsAreThoseOfTapsOnTheImage) {
   for (const Problem& problem : {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{3, 9, 1, 2, 5, 4, 1, 3}}) {
     const int64_t n = 2;
     const Array<double> x(std::size_t(problem.x_size(n)), 1), filter(std::size_t(problem.filter_size()), 1);
-    Array<double> y(std::size_t(problem.y_size(n)));  // of ones: how many products each is the sum of
+    Array<double> y(std::size_t(problem.y_size(n)));  // with all-ones inputs, the product count per output
     run_ref(BasicForward<double>{problem, n, x.data(), filter.data(), nullptr, y.data()});
     EXPECT_EQ(problem.least_flops_forward(n), 2 * std::accumulate(y.begin(), y.end(), 0.0));
   }
@@ -85,7 +85,7 @@ TEST(Conv2dRef, GradientsAreCentralDifferences) {
   }
 }
 
-// --- the host version against it -----------------------------------------------------------------------------------
+// --- the host version ----------------------------------------------------------------------------------------------
 
 struct Case {
   int64_t n;
@@ -93,7 +93,7 @@ struct Case {
 };
 
 const Case kCases[] = {
-    // one element of everything, then image edges against filter sizes
+    // all extents 1, then image sizes near the filter size
     {1, {1, 1, 1, 1, 1, 1, 1, 0}},
     {3, {1, 1, 17, 16, 1, 1, 1, 0}},
     {1, {3, 3, 1, 1, 3, 3, 1, 0}},
@@ -122,15 +122,15 @@ const Case kCases[] = {
     {1, {5, 5, 64, 64, 3, 3, 1, 1}},
     {8, {5, 5, 13, 11, 3, 3, 1, 1}},
     {1, {4, 4, 48, 80, 1, 1, 1, 0}},
-    // 3x3 over 16 channels and more, with fewer and just as many outputs as a block has
+    // 3x3 with at least 16 channels, and less than or exactly one block of outputs
     {1, {1, 5, 16, 16, 3, 3, 1, 1}},
     {2, {2, 3, 17, 32, 3, 3, 1, 1}},
-    // 3x3 in patches of 4x4 inputs: strips of 48 that end within an image, one of three patches
+    // Winograd with 4x4 input patches: strips of 48 that end mid-image, and a strip of three patches
     {9, {6, 6, 32, 16, 3, 3, 1, 1}},
     {3, {34, 2, 16, 32, 3, 3, 1, 1}},
     {2, {10, 12, 16, 16, 3, 3, 1, 0}},
     {1, {8, 8, 16, 16, 3, 3, 1, 2}},
-    // of 6x6 inputs: strips of 24, one patch alone
+    // with 6x6 input patches: strips of 24, and a single patch
     {3, {16, 16, 32, 16, 3, 3, 1, 1}},
     {1, {4, 4, 16, 32, 3, 3, 1, 1}},
     {2, {10, 14, 16, 16, 3, 3, 1, 0}},
@@ -193,7 +193,7 @@ double error_of(const Problem& problem) {
   return own ? own->error : OwnVersion{}.error;
 }
 
-/// Of integers: what a version that is not exact on them makes is near them.
+/// Compares results for integer inputs: exactly, or with a tolerance for versions that are inexact on integers.
 ::testing::AssertionResult right(const Problem& problem, std::span<const float> got, std::span<const float> want) {
   const Comparison result = compare(got, want, error_of(problem) > 4 ? 0.01 : 0, 0);
   return (result.ok ? ::testing::AssertionSuccess() : ::testing::AssertionFailure()) << result.summary;
@@ -203,7 +203,7 @@ struct Inputs {
   Array<float> x, filter, bias, dy;
 };
 
-/// Everything that a layer computes, from arrays that start as NaN between guards, checked for stray writes.
+/// All outputs of a layer, in guarded NaN-filled arrays that are checked for stray writes.
 struct Outputs {
   Guarded<float> y, dx, dfilter, dbias;
   Outputs(const Problem& problem, int64_t n, int64_t shift = 0)
@@ -272,7 +272,7 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
   EXPECT_TRUE(y.guards_intact() && dfilter.guards_intact());
 }
 
-// --- one layer over time -------------------------------------------------------------------------------------------
+// --- repeated calls on one layer -----------------------------------------------------------------------------------
 
 TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
   for (const Problem& problem : {Problem{8, 8, 16, 32, 3, 3, 1, 1}, Problem{9, 9, 1, 16, 5, 5, 1, 2}, Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
@@ -299,7 +299,7 @@ TEST(Conv2dHostUse, ANaNInTheInputArrives) {
   EXPECT_TRUE(std::isnan(y[0]));
 }
 
-// --- refusals ------------------------------------------------------------------------------------------------------
+// --- invalid arguments ---------------------------------------------------------------------------------------------
 
 TEST(Conv2dRefusals, SayWhatAndWhy) {
   auto make = [](Problem problem) { return refusal([&] { HostPlan(problem, true, false); }); };

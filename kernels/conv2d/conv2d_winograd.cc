@@ -1,15 +1,15 @@
-// 3x3 convolution by Winograd's F(2x2, 3x3) and F(4x4, 3x3). Idea: of a patch of inputs, two wider than the m x m outputs that come of it,
-// they come with (m + 2)^2 products for each pair of channels, where the definition has 9 m^2: 16 for 36, and 36 for 144.
+// 3x3 convolution by Winograd's F(2x2, 3x3) and F(4x4, 3x3). An (m + 2) x (m + 2) input patch gives m x m outputs with (m + 2)^2 products
+// per channel pair instead of 9 m^2: 16 instead of 36, or 36 instead of 144.
 //
 //   outputs = A' [(G filter G') * (B' patch B)] A       * element by element, summed over the input channels
 //
-// So a strip of patches becomes (m + 2)^2 matrices [patches][c], each is multiplied by one of the filter's, [c][k], and the products become
-// outputs. The filter's gradient is G' [(A dy A') * (B' patch B)] G, summed over the patches. The matrix products are
-// the blocks of register_blocks, as 1x1 convolutions. A, B and G come of the points at which polynomials are multiplied (Toom and Cook).
+// A strip of patches is transformed into (m + 2)^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k], and the products
+// are transformed into outputs. The filter gradient is G' [(A dy A') * (B' patch B)] G, summed over patches. The products run as 1x1
+// convolutions on the blocks of register_blocks. A, B and G follow from the Toom-Cook interpolation points.
 //
-// Numerics: what is rounded is the sums, of inputs that are neighbours. Sums run over the channels; those of the gradient over the patches
-// of a strip, then over the strips. Deterministic. A NaN reaches all outputs of its patches, and so do rounding errors: an output at the
-// edge of a 4x4 image, the sum of 4 taps, is off by up to 45 epsilons of its terms, those within larger ones by fewer than 16.
+// Numerics: the transforms round sums of adjacent inputs. Outputs sum over channels, and the gradient over a strip's patches, then over
+// strips. Deterministic. NaNs and rounding errors spread to all outputs of a patch. A 4-tap output at the edge of a 4x4 image is off by up
+// to 45 epsilons relative to its terms, and interior outputs of larger images by less than 16.
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/conv2d/conv2d_blocks.h"
 
@@ -23,8 +23,8 @@ using lanes::load;
 using lanes::store;
 using lanes::unrolled;
 
-// What A, B and G do to a row of vectors: inputs() is B', outputs() A', slopes() A, filter() G, gradient() G'.
-struct Two {  // at 0, 1, -1: all factors are powers of two
+// One-dimensional transforms: inputs() is B', outputs() is A', slopes() is A, filter() is G, and gradient() is G'.
+struct Two {  // points 0, 1, -1, so all factors are powers of two
   static constexpr int64_t kOutputs = 2, kPatches = 48;
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
     t[0] = x[0] - x[2], t[1] = x[1] + x[2], t[2] = x[2] - x[1], t[3] = x[1] - x[3];
@@ -43,7 +43,7 @@ struct Two {  // at 0, 1, -1: all factors are powers of two
   }
 };
 
-struct Four {  // at 0, p, -p, q, -q: of such points those with the least error
+struct Four {  // points 0, p, -p, q, -q, chosen to minimise the error
   static constexpr int64_t kOutputs = 4, kPatches = 24;
   static constexpr float p = 0.75f, q = 1.5f, pp = p * p, qq = q * q;
   static constexpr float of_0 = 1 / (pp * qq), of_p = 1 / (2 * pp * (pp - qq)), of_q = 1 / (2 * qq * (qq - pp));
@@ -88,7 +88,7 @@ constexpr int64_t kSide = Form::kOutputs + 2;
 template <class Form>
 constexpr int64_t kPoints = kSide<Form> * kSide<Form>;
 
-/// Rows, then columns, of a square: get(i, j) -> vector for i, j < kFrom, and put(i, j, vector) for those < kTo.
+/// Transforms the rows, then the columns of a square. Reads get(i, j) for i, j < kFrom and calls put(i, j, vector) for i, j < kTo.
 template <int kFrom, int kTo, void (*kAlong)(const Lanes*, Lanes*), class Get, class Put>
 SKEWBENCH_INLINE void transform(Get get, Put put) {
   Lanes between[kTo * kFrom];
@@ -105,11 +105,10 @@ SKEWBENCH_INLINE void transform(Get get, Put put) {
   });
 }
 
-/// Floats from one of the matrices to the next. Without the cache line between them, the points of a patch would often share a set of
-/// the cache.
+/// Distance between matrices in floats. The extra cache line keeps a patch's points from mapping to the same cache set.
 constexpr int64_t apart(int64_t rows, int64_t columns) { return rows * columns + 16; }
 
-/// Of the calling thread, kept from call to call: new memory of this size costs more page faults than a small convolution takes.
+/// Per-thread buffers, reused across calls. Page faults on a fresh allocation would cost more than a small convolution.
 struct Scratch {
   AlignedVector<float> patches, products, sums, gradient;
 };
@@ -122,7 +121,7 @@ float* at_least(AlignedVector<float>& values, int64_t size) {
   return values.data();
 }
 
-/// The patches of a batch in strips: whole rows, over the end of an image, too.
+/// Splits a batch's patches into strips of whole rows. A strip may span images.
 template <class Form>
 class Strips {
  public:
@@ -130,9 +129,9 @@ class Strips {
       : problem_(problem), image_(problem), columns_(problem.q() / kOutputs), rows_of_image_(problem.p() / kOutputs),
         rows_(n * rows_of_image_), height_(std::clamp<int64_t>(Form::kPatches / columns_, 1, rows_)),
         points_(at_least(scratch().patches, kPoints<Form> * apart(most(), problem.c) + kTile * problem.c)) {}
-  int64_t most() const { return height_ * columns_; }  ///< patches of a strip
+  int64_t most() const { return height_ * columns_; }  ///< maximum patches per strip
 
-  /// Calls visit(points [kPoints][count][c], count, offset) for each strip; offset(patch): where in y its first output is.
+  /// Calls visit(points [kPoints][count][c], count, offset) for each strip. offset(patch) locates the patch's first output in y.
   template <class Visit>
   void for_each(const float* x, Visit visit) {
     const int64_t c = problem_.c, pitch = image_.pitch();
@@ -152,7 +151,7 @@ class Strips {
                 });
           }
       }
-      visit(points_, count, [=, this](int64_t patch) {  // images follow each other in y as rows do
+      visit(points_, count, [=, this](int64_t patch) {  // rows in y are contiguous across images
         return kOutputs * ((first_row + patch / columns_) * problem_.q() + patch % columns_) * problem_.k;
       });
     }
@@ -166,9 +165,8 @@ class Strips {
   float* points_;
 };
 
-// Measured on an AMD EPYC 7003 with AVX2 (kernels/conv2d/README.md): Two is 1.1 to 2 times as quick as oneDNN and register_blocks in all
-// three directions, the more the more channels there are, and Four 1.2 to 1.6 times as quick as Two. With AVX-512 nothing was measured,
-// and oneDNN stays.
+// Measured on an AMD EPYC 7003 with AVX2 (host_timings.md): Two is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
+// directions, and gains with the channel count. Four is 1.2 to 1.6 times as fast as Two. AVX-512 was not measured and uses oneDNN.
 template <class Form>
 bool takes(const Problem& problem) {
   return kIsMeasured && problem.r == 3 && problem.s == 3 && problem.stride == 1 && problem.c % kBlock == 0 && problem.k % kBlock == 0 &&
@@ -205,7 +203,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
     for (int64_t point = 0; point < kPoints<Form>; ++point)
       for (int64_t first_k = 0; first_k < k; first_k += kBlock)
         for (int64_t tile = 0; tile < count; tile += kTile) {
-          // The last block computes some again. A strip with fewer patches than a block writes into the next matrix, whose turn comes.
+          // The last block overlaps. A strip shorter than a block spills into the next matrix, which is overwritten later.
           const int64_t first = std::max<int64_t>(0, std::min(tile, count - kTile));
           forward_block(product, patches + point * apart(count, c) + first * c, offsets.data(), 0, filter + (point * k + first_k) * c,
                         nullptr, false, products + point * apart(count, k) + first * k + first_k);
@@ -219,7 +217,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
             [=, step = apart(count, k)](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); },
             [=](int64_t i, int64_t j, Lanes value) {
               value += shift;
-              store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // a NaN stays
+              store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
             });
       }
   });
@@ -245,7 +243,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
     for (int64_t point = 0; point < kPoints<Form>; ++point)
       for (int64_t first_k = 0; first_k < k; first_k += kBlock)
         for (int64_t tile = 0; tile < c; tile += kTile) {
-          const int64_t first = std::min(tile, c - kTile);  // the last skips what was summed before
+          const int64_t first = std::min(tile, c - kTile);  // the last tile skips channels that are already summed
           gradient_block(product, 1, patches + point * apart(count, c) + first, 0, slopes + point * apart(count, k) + first_k, tile - first,
                          sums + point * apart(c, k) + first_k * c + first * kBlock);
         }

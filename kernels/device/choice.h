@@ -1,4 +1,4 @@
-// Which version of an operation is launched, and how versions say what they do not take.
+// Selection of an operation's version, and helpers that explain why a version rejects a problem.
 #pragma once
 
 #include <initializer_list>
@@ -12,7 +12,7 @@
 
 namespace skewbench::device {
 
-/// The first objection of several: strings, or calls that give one and are made only if the others before had nothing to say.
+/// Returns the first non-empty reason. Each argument is a string, or a callable that is evaluated only if all earlier ones are empty.
 template <class... Objections>
 std::string first_of(const Objections&... objections) {
   std::string reason;
@@ -25,7 +25,7 @@ std::string first_of(const Objections&... objections) {
   return reason;
 }
 
-/// The sentence of the Error that `check` throws, if it does.
+/// Returns the message of the Error that `check` throws, or "".
 template <class Check>
 std::string objection_of(Check check) {
   try {
@@ -36,7 +36,7 @@ std::string objection_of(Check check) {
   return "";
 }
 
-/// Of versions with 16-byte accesses. Null is aligned.
+/// Checks alignment for 16-byte accesses. Null counts as aligned.
 inline std::string why_not_aligned(std::initializer_list<const void*> arrays) {
   for (const void* array : arrays)
     if (!is_aligned(array)) return fmt::format("the address {} is not a multiple of 16, which 16-byte accesses need", array);
@@ -47,14 +47,14 @@ struct Named {
   const char* name;
   const void* pointer;
 };
-/// Of arrays that must be there, at multiples of 4.
+/// Checks that required arrays are non-null and 4-byte aligned.
 inline std::string why_not_floats(std::initializer_list<Named> arrays) {
   for (const auto& [name, pointer] : arrays)
     if (!pointer || !is_aligned(pointer, 4)) return fmt::format("{} is {}, no address of floats", name, pointer);
   return "";
 }
 
-/// The version with this idea; throws "conv2d_forward has no 'dircet'; it has v1 direct, v2 ..." otherwise.
+/// Finds a version by name. If there is none, throws an Error that lists the known versions.
 template <class Arguments>
 const Version<Arguments>& find_version(const Versions<Arguments>& versions, const std::string& idea) {
   std::string known;
@@ -65,7 +65,7 @@ const Version<Arguments>& find_version(const Versions<Arguments>& versions, cons
   fail("{} has no '{}'; it has {}", versions.name(), idea, known);
 }
 
-/// What is launched unless somebody chooses: the first preferred version that takes the problem, or the last one, which then says why not.
+/// Returns the default: the first preferred version that supports the problem. If none does, returns the last, which will reject it.
 template <class Arguments>
 const Version<Arguments>& preferred_version(const Versions<Arguments>& versions, const Arguments& arguments) {
   const Version<Arguments>* last = nullptr;
@@ -77,21 +77,21 @@ const Version<Arguments>& preferred_version(const Versions<Arguments>& versions,
   return *last;
 }
 
-/// A version does not take such a problem.
+/// Thrown when a version does not support a problem.
 class NotTaken : public Error {
  public:
   using Error::Error;
 };
 
-/// What why_not() says becomes NotTaken, which names the version. To be asked before anything else: how much scratch memory a
-/// version needs follows from a problem that it takes.
+/// Throws, naming the version, if why_not() gives a reason. Call it first, because workspace_bytes() is defined only for supported
+/// problems.
 template <class Arguments>
 void require_taken(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
   const std::string reason = version.why_not(arguments);
   if (!reason.empty()) throw NotTaken(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
 }
 
-/// Launches what require_taken() lets pass.
+/// Checks that the version supports the problem, then launches it.
 template <class Arguments>
 void launch(const Version<Arguments>& version, const char* operation, const Arguments& arguments, void* workspace, Stream stream) {
   require_taken(version, operation, arguments);

@@ -1,5 +1,5 @@
-// Work on a CUDA device in one order: a stream, the versions of operations that are launched on it, and what they share:
-// scratch memory and the page-locked memory through which the host's data go up.
+// An in-order work queue on a CUDA device. It owns a stream, the choice of kernel versions, their shared scratch memory, and page-locked
+// staging buffers for uploads.
 #pragma once
 
 #include <array>
@@ -13,7 +13,7 @@
 
 namespace skewbench::device {
 
-/// Page-locked host memory. Grows where it is asked to; what it held is then lost, and no copy from it may be under way.
+/// Page-locked host memory. Growing it discards its contents, so no copy may be in flight.
 class PinnedBuffer {
  public:
   PinnedBuffer() = default;
@@ -28,10 +28,10 @@ class PinnedBuffer {
   int64_t bytes_ = 0;
 };
 
-/// Which version of each operation is launched.
+/// Selects the version of each operation.
 struct Choice {
-  bool vendor = false;                         ///< the vendor's library for every problem that it takes; by_hand() says what it does not
-  std::map<std::string, std::string> ideas{};  ///< by the operation's name: this version and no other
+  bool vendor = false;                         ///< use the vendor library where possible; by_hand() lists the exceptions
+  std::map<std::string, std::string> ideas{};  ///< forced version, by operation name
 };
 
 class Queue {
@@ -40,8 +40,7 @@ class Queue {
 
   Stream stream() const { return stream_.get(); }
 
-  /// Launches the version that the choice names, or else the preferred one. A version that does not take the arguments is an
-  /// Error with its reason.
+  /// Launches the chosen version, or the default. Throws with the reason if that version rejects the arguments.
   template <class Arguments>
   void launch(const Versions<Arguments>& versions, const std::type_identity_t<Arguments>& arguments) {
     const Version<Arguments>& version = choose(versions, arguments);
@@ -61,11 +60,10 @@ class Queue {
     return preferred_version(versions, arguments);
   }
 
-  /// Operations that were launched by hand although the choice is the vendor's library, with its first refusal.
+  /// Operations that fell back from the vendor library to a hand-written version, each with the first reason.
   const std::map<std::string, std::string>& by_hand() const { return by_hand_; }
 
-  /// From host memory that may be changed at once: copied to page-locked memory first. Waits only where kUploads uploads
-  /// are still under way.
+  /// Uploads through a staging buffer, so the caller may reuse `host` immediately. Blocks only if kUploads uploads are in flight.
   void upload(void* to, const void* host, int64_t bytes);
 
  private:
@@ -81,7 +79,7 @@ class Queue {
   OwnedStream stream_;
   Array<std::byte> scratch_;
   std::array<Upload, kUploads> uploads_;
-  std::size_t uploaded_ = 0;  // so far
+  std::size_t uploaded_ = 0;  // uploads started so far
 };
 
 /// Runs an operation (versions.h) on arrays in `memory`: immediately on the host, or enqueued on the device.

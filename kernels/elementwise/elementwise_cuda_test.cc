@@ -1,5 +1,5 @@
-// Every CUDA version against the reference, to the bit: counts around a quad, a block and a warp, unaligned where a version
-// takes it; and again with a grid of one block, so that a thread takes up to sixteen turns of loops that nvcc unrolls.
+// Compares every CUDA version with the reference bit for bit, for counts near quad, warp and block sizes, and unaligned where supported.
+// Repeats with a single block, so that unrolled loops run up to sixteen iterations.
 #include "kernels/elementwise/elementwise.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -12,9 +12,9 @@ using test_arrays::refusal;
 using test_arrays::run_version;
 
 constexpr int64_t kCounts[] = {1, 3, 4, 5, 31, 255, 256, 257, 1023, 1024, 1025, 4099};
-constexpr int64_t kTurns[] = {1, 2, 5, 6, 7, 8, 9, 11};  // of one block's loop, of 256 or 1,024 elements
+constexpr int64_t kTurns[] = {1, 2, 5, 6, 7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
 
-/// check(count, shift) with an ordinary grid, and with one block where its threads take several turns.
+/// Calls check(count, shift) with a normal grid, and with a single block that needs several iterations.
 template <class Check>
 void for_sizes(Check check) {
   for (const int64_t count : kCounts)
@@ -24,7 +24,7 @@ void for_sizes(Check check) {
     for (const int64_t elements : {256, 1024}) check(turns * elements - 3, int64_t{0});
 }
 
-// Standard normals with zeros at the ReLU's edge and one NaN, which every version must pass on.
+// Standard normals with some zeros (the ReLU's kink) and one NaN, which every version must propagate.
 AlignedVector<float> values(int64_t count, uint32_t stream) {
   auto result = test_arrays::normals<float>(count, stream);
   for (std::size_t i = stream; i < result.size(); i += 7) result[i] = 0;
@@ -89,7 +89,7 @@ TEST(ElementwiseCuda, ImageToReal) {
     EXPECT_TRUE(in.intact() && in_mean.intact() && in_scale.intact() && out.intact());
   };
   for (const auto& version : image_to_real_versions()) {
-    for (const int64_t pixels : {1, 2, 7, 255, 257, 1030})  // blocks of the last begin in every channel
+    for (const int64_t pixels : {1, 2, 7, 255, 257, 1030})  // with 1030, blocks start in every channel
       for (const int64_t channels : {1, 2, 3, 4, 5, 7}) check(version, pixels, channels);
     const test_arrays::FewBlocks one(1);
     for (const int64_t turns : kTurns)

@@ -6,7 +6,7 @@
 
 namespace skewbench::elementwise {
 
-// Arrays may be the same but are never shifted against each other, which simd allows and __restrict would not.
+// Arrays may be identical but never partially overlap. `omp simd` allows that, unlike __restrict.
 void run_host(const ReluForward& a) {
 #pragma omp simd
   for (int64_t i = 0; i < a.count; ++i) a.y[i] = a.x[i] < 0 ? 0.0f : a.x[i];
@@ -15,7 +15,7 @@ void run_host(const ReluForward& a) {
 void run_host(const ReluBackward& a) {
 #pragma omp simd
   for (int64_t i = 0; i < a.count; ++i) {
-    const float gradient = a.dy[i];  // read always: a conditional read cannot be vectorised
+    const float gradient = a.dy[i];  // a conditional read would prevent vectorisation
     a.dx[i] = a.y[i] > 0 ? gradient : 0.0f;
   }
 }
@@ -35,7 +35,7 @@ void run_host(const ImageToReal& a) {
     for (int64_t p = 0; p < a.pixels; ++p) out[p] = (static_cast<float>(images[p]) - m) * s;
     return;
   }
-  // Rows of whole pixels with mean and scale written out for every byte: one vectorised loop for any channel count.
+  // Repeat mean and scale over a row of whole pixels, so that one vectorised loop serves any channel count.
   const int64_t row = channels < 64 ? 16 * channels : channels;
   std::vector<float> means(static_cast<std::size_t>(row)), scales(static_cast<std::size_t>(row));
   for (int64_t i = 0; i < row; ++i) {

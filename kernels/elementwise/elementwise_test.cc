@@ -1,4 +1,4 @@
-// ReLU, add, image conversion: hand-computed, reference and host equal to the bit, NaN passes through.
+// Tests ReLU, addition and image conversion: hand-computed values, bitwise agreement of host and reference, and NaN propagation.
 #include "kernels/elementwise/elementwise.h"
 
 #include <gtest/gtest.h>
@@ -18,7 +18,7 @@ const float kNan = std::numeric_limits<float>::quiet_NaN();
 template <class Arguments>
 constexpr void (*kOnCpu[])(const Arguments&) = {run_ref, run_host};
 
-// Normal numbers, zero at every seventh place from `first_zero`: a ReLU's edge.
+// Normal values with a zero (the ReLU's kink) at every seventh index from `first_zero`.
 std::vector<float> draw(int64_t count, uint32_t stream, std::size_t first_zero = 0) {
   Random random(5, stream, 0, Purpose::probe);
   std::vector<float> values(static_cast<std::size_t>(count));
@@ -27,7 +27,7 @@ std::vector<float> draw(int64_t count, uint32_t stream, std::size_t first_zero =
   return values;
 }
 
-// An output that is poisoned, with a guard behind its end.
+// A poisoned output with a trailing guard.
 std::vector<float> output(int64_t count) {
   std::vector<float> values(static_cast<std::size_t>(count) + 1, kNan);
   values.back() = kGuard;
@@ -108,7 +108,7 @@ TEST(Elementwise, DropoutDropsByNumber) {
     }
     run_host(Dropout{mask, 3, x.data(), got.data()});
     EXPECT_TRUE(compare_bits(got, want).ok) << size;
-    // A sample has the same mask wherever its batch is cut.
+    // A sample's mask does not depend on how the batch is split.
     run_host(Dropout{{size, 0.25, {5, 2, 9, Purpose::dropout, 8}}, 1, x.data() + 2 * size, got.data() + 2 * size});
     EXPECT_TRUE(compare_bits(got, want).ok) << size;
   }

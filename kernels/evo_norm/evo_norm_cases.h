@@ -1,5 +1,4 @@
-// What the tests of the host's and of the device's versions compare with: the numbers of a case, the reference in double, and the
-// magnitudes that rounding errors are relative to. Included by tests only.
+// Test cases shared by the host and CUDA tests: inputs, reference results in double, and magnitudes for the error bounds.
 #pragma once
 
 #include "kernels/evo_norm/evo_norm.h"
@@ -9,7 +8,7 @@ namespace skewbench::evo_norm::cases {
 
 using namespace norm_tests;
 
-inline constexpr double kFactor = 8;  // of epsilon and the magnitude: some ten roundings a term, a sum's at random
+inline constexpr double kFactor = 8;  // bound in epsilon * magnitude: about ten roundings per term, which add up randomly
 
 struct Case {
   Problem problem;
@@ -48,7 +47,7 @@ struct Expected {
     magnitudes(at);
   }
 
-  // Sums of absolute terms. An exponential's rounding grows with its exponent, so |x| counts beside 1 where a sigmoid stands.
+  // Sums of absolute terms. An exponential's error grows with its exponent, so sigmoid terms are weighted by 1 + |x|.
   void magnitudes(const Case& at) {
     const auto& p = at.problem;
     const int64_t k = p.c / p.groups;

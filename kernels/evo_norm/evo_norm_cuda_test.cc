@@ -1,5 +1,5 @@
-// Every CUDA version against the reference in double, on the same numbers: groups of one, two, four and more channels, pixels around
-// a warp and a block, means that dwarf the spread, far tails of the sigmoid.
+// Compares every CUDA version with the double reference: groups of one, two, four and more channels, pixel counts near warp and block
+// sizes, means much larger than the spread, and saturated sigmoids.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
 namespace skewbench::evo_norm {
@@ -31,12 +31,12 @@ std::vector<Case> all_cases() {
                            {13, 24, 1},
                            {64, 4, 1}})
     list.push_back({p, 1 + i++ % 3});
-  list.push_back({{2, 136, 136}, 2});  // more channels than a block sums over the samples
+  list.push_back({{2, 136, 136}, 2});  // the sum over samples needs more than one block
   list.push_back({{49, 8, 2}, 2, 1e3, 1});
   list.push_back({{49, 8, 8}, 2, -20, 1});
   list.push_back({{49, 8, 4}, 2, 0, 40});
-  for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each relative to its own first element
-  list.push_back({{64, 8, 2}, 1, 0, 1e-3});                                                   // a variance of the size of eps
+  for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
+  list.push_back({{64, 8, 2}, 1, 0, 1e-3});                                                   // variance comparable to eps
   for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
     const int64_t groups = draw.from(1, 6), k = draw.from(0, 1) ? int64_t{1} << draw.from(0, 5) : draw.from(1, 20);
@@ -57,7 +57,7 @@ struct ForwardOnDevice : OnDevice {
   Forward a;
 };
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool expect_forward(const device::Version<Forward>& version, const Case& at) {
   SCOPED_TRACE(at.text());
   const Expected e(at);
@@ -83,13 +83,13 @@ TEST_P(EvoNormCudaForward, AgainstReference) {
 TEST_P(EvoNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
   NEEDS_DEVICE();
   for (const int64_t groups : {2, 8}) {
-    const Case at{{100, 8, groups}};  // the first element of a group is what its moments are relative to
+    const Case at{{100, 8, groups}};  // a group's first element is the pivot of its moments
     Expected e(at);
     e.x[0] = 1e4f;
     e.compute(at);
     const ForwardOnDevice on(at, e);
     on.run(GetParam());
-    // A group has up to 400 elements, so the first is 20 standard deviations from the mean: differences from it carry 20 roundings.
+    // With up to 400 elements per group, the pivot is 20 standard deviations from the mean, so differences carry 20 roundings.
     EXPECT_TRUE(compare(on.get(on.a.rstd), e.rstd, 0, 20 * kEpsilon).ok);
     EXPECT_TRUE(within(on.get(on.a.y), e.y, e.y_size, 20));
   }
@@ -170,7 +170,7 @@ TEST_P(EvoNormCudaBackward, WhatIsNotWantedIsNotWritten) {
   EXPECT_TRUE(is_untouched(other.get(other.a.dgamma)));
 }
 
-// --- limits and refusals -------------------------------------------------------------------------------------------
+// --- limits and rejected problems ----------------------------------------------------------------------------------
 
 TEST(EvoNormCuda, TheLargestSlabThatFitsIntoSharedMemory) {
   NEEDS_DEVICE();

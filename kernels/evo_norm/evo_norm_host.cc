@@ -1,6 +1,6 @@
-// Blocks of 16 channels side by side, each block down all pixels of a sample with four pixels under way: a lane is one
-// channel, so sums over pixels need no shuffling, and channels are joined to groups in double, once a pass. Channels behind
-// the last block go one by one through the same code. The backward pass computes the sigmoid in both of its walks over a sample.
+// EvoNorm on the CPU. Processes blocks of 16 channels over all pixels of a sample, with four pixels in flight. Each lane is one channel, so
+// sums over pixels need no shuffles. Channels are combined into groups in double, once per pass. Leftover channels run through the same
+// code one at a time. Backward recomputes the sigmoid in both of its passes.
 #include <algorithm>
 #include <vector>
 
@@ -17,14 +17,14 @@ using lanes::store;
 template <int N>
 using Float = lanes::Float<N>;
 
-// e^x for x in [-87, 88], clamped to it; NaN stays. Two parts of ln 2 and a series to degree 7 on |r| <= ln(2) / 2, whose
-// rest is below a twentieth of an ulp.
+// e^x with x clamped to [-87, 88]. NaN propagates. Uses range reduction with a two-part ln 2 and a degree-7 series on |r| <= ln(2) / 2,
+// whose remainder is below 1/20 ulp.
 template <int N>
 SKEWBENCH_INLINE Float<N> exponential(Float<N> x) {
   const auto all = [](float value) __attribute__((always_inline)) { return broadcast<Float<N>>(value); };
   x = x > all(88) ? all(88) : x;
   x = x < all(-87) ? all(-87) : x;
-  constexpr float kMagic = 12582912;  // 1.5 * 2^23: adding it rounds to an integer, which then stands in the low bits
+  constexpr float kMagic = 12582912;  // 1.5 * 2^23: adding it leaves the rounded integer in the low bits
   const Float<N> shifted = x * all(1.44269504f) + all(kMagic), turns = shifted - all(kMagic);
   Float<N> r = lanes::fma(turns, all(-0.693359375f), x);
   r = lanes::fma(turns, all(2.12194440e-4f), r);
@@ -44,7 +44,7 @@ SKEWBENCH_INLINE Float<N> sigmoid(Float<N> x) {
   return broadcast<Float<N>>(1.0f) / (broadcast<Float<N>>(1.0f) + exponential<N>(-x));
 }
 
-// Sums over the pixels of kTerms terms of N channels: term(pixel, sums) adds to sums[0 .. kTerms).
+// Sums kTerms terms of N channels over the pixels. term(pixel, sums) adds to sums[0 .. kTerms).
 template <int kTerms, int N, class Term>
 SKEWBENCH_INLINE void sum_pixels(int64_t pixels, const Term& term, Float<N>* total) {
   Float<N> sums[4][kTerms] = {};
@@ -56,13 +56,13 @@ SKEWBENCH_INLINE void sum_pixels(int64_t pixels, const Term& term, Float<N>* tot
   for (int t = 0; t < kTerms; ++t) total[t] = (sums[0][t] + sums[1][t]) + (sums[2][t] + sums[3][t]);
 }
 
-// What the passes over a sample exchange: per channel, and per group in double.
+// Intermediate results between a sample's passes: per channel, and per group in double.
 struct Scratch {
   explicit Scratch(const Problem& problem)
       : k(problem.c / problem.groups), sums(static_cast<std::size_t>(2 * problem.c)), centre(static_cast<std::size_t>(problem.c)),
         scale(centre.size()), slope(centre.size()), groups(static_cast<std::size_t>(2 * problem.groups)) {}
 
-  // The groups' sums of term t of value(channel, sums of the channel).
+  // Clears the group sums, then calls value(channel, the two sums of its group) for every channel.
   template <class Value>
   void join(const Problem& problem, Value value) {
     std::fill(groups.begin(), groups.end(), 0.0);
@@ -72,12 +72,12 @@ struct Scratch {
   double group(int64_t g, int term) const { return groups[static_cast<std::size_t>(2 * g + term)]; }
 
   int64_t k;
-  AlignedVector<float> sums, centre, scale, slope;  // sums: kTerms numbers a term, then the next
+  AlignedVector<float> sums, centre, scale, slope;  // `sums` is stored term by term
   std::vector<double> groups;
 };
 
-// Sums over a sample's pixels of kTerms terms per channel, into scratch.sums. term(width, at, sums, first): at is the offset of
-// channel `first` of the pixel.
+// Sums kTerms terms per channel over a sample's pixels into scratch.sums. In term(width, at, sums, first), `at` is the offset of the
+// pixel's channel `first`.
 template <int kTerms, class Term>
 void sum_channels(const Problem& problem, Scratch& scratch, const Term& term) {
   const int64_t c = problem.c;
@@ -90,7 +90,7 @@ void sum_channels(const Problem& problem, Scratch& scratch, const Term& term) {
   });
 }
 
-// Two passes; the second about a mean that was rounded to float, corrected for what the rounding left.
+// Two passes. The second centres on the mean rounded to float and corrects for that rounding.
 void statistics(const Problem& problem, Scratch& scratch, const float* x, float* mean, float* rstd) {
   const auto size = static_cast<double>(problem.group_size());
   const auto add_sums = [&](int64_t c, double* group) {
@@ -114,12 +114,12 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
   for (int64_t g = 0; g < problem.groups; ++g) {
     const double offset = scratch.group(g, 0) / size, variance = (scratch.group(g, 1) - offset * offset * size) / (size - 1);
     mean[g] = static_cast<float>(mean[g] + offset);
-    // a variance of zero may come out below it; a NaN must stay one
+    // Rounding can make a zero variance negative. Clamp it, but preserve NaN.
     rstd[g] = static_cast<float>(1 / std::sqrt((variance < 0 ? 0 : variance) + problem.eps));
   }
 }
 
-// body(width, at, first) for every pixel and block of channels of a sample.
+// Calls body(width, at, first) for every pixel and channel block of a sample.
 template <class Body>
 void for_pixels(const Problem& problem, const Body& body) {
   lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
@@ -165,7 +165,7 @@ void run_host(const Backward& a) {
     std::fill_n(a.dbeta, problem.c, 0.0f);
   }
   for (int64_t i = 0; i < a.n; ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
-    // dy, and dy * s, over the pixels.
+    // Sum dy and dy * s over the pixels.
     sum_channels<2>(problem, scratch, [x, dy](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
       const auto value = load<Float<width>>(x + at), gradient = load<Float<width>>(dy + at);
       sums[0] += gradient;

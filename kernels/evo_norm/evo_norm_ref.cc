@@ -18,7 +18,7 @@ namespace {
 
 double sigmoid(double x) { return 1 / (1 + std::exp(-x)); }
 
-// visit(offset, channel) for the elements of group g of sample i.
+// Calls visit(offset, channel) for the elements of group g of sample i.
 template <class Visit>
 void for_group(const Problem& problem, int64_t i, int64_t g, Visit visit) {
   const int64_t k = problem.c / problem.groups;
@@ -56,7 +56,7 @@ void run_ref(const BasicBackward<T>& a) {
   for (int64_t i = 0; i < a.n; ++i)
     for (int64_t g = 0; g < a.problem.groups; ++g) {
       const double m = a.mean[i * a.problem.groups + g], r = a.rstd[i * a.problem.groups + g];
-      double sum = 0;  // of dy * gamma * s over the group
+      double sum = 0;  // group sum of dy * gamma * s
       const int64_t k = a.problem.c / a.problem.groups;
       for (int64_t channel = g * k; channel < (g + 1) * k; ++channel) {
         double dbeta_c = 0, sum_c = 0;

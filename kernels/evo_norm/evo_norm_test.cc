@@ -1,5 +1,5 @@
-// EvoNorm-S0: hand-computed, central differences, host against reference over shapes that do and do not fill the registers, a mean
-// that dwarfs the spread, aliasing, refusals.
+// Tests EvoNorm-S0 with hand-computed values and central differences. Compares the host version with the reference for full and partial
+// registers and large means. Also covers aliasing and invalid arguments.
 #include "kernels/evo_norm/evo_norm_cases.h"
 
 namespace skewbench::evo_norm {
@@ -12,7 +12,7 @@ using test_arrays::same_bits;
 using test_arrays::within;
 
 TEST(EvoNormRef, HandComputed) {
-  // Two pixels, two groups of one channel: (0, 2) has mean 1 and variance 2 (divisor 1), (ln 3, ln 3) none.
+  // Two pixels and two groups of one channel. (0, 2) has mean 1 and variance 2 (divisor 1). (ln 3, ln 3) has variance 0.
   const double log3 = std::log(3.0), x[] = {0, log3, 2, log3}, gamma[] = {3, 1}, beta[] = {0.5, -1};
   double y[4], mean[2], rstd[2];
   run_ref(BasicForward<double>{{.pixels = 2, .c = 2, .groups = 2, .eps = 2}, 1, x, gamma, beta, y, mean, rstd});
@@ -88,8 +88,8 @@ TEST(EvoNormHost, EqualsTheReference) {
 TEST(EvoNormHost, LargeMeansAndWideSpreads) {
   for (const double mean : {1e3, -20.0}) expect_host({{49, 32, 8}, 2, mean, 1});
   expect_host({{49, 32, 8}, 2, 0, 1, 1e3});
-  expect_host({{49, 32, 8}, 2, 0, 40});   // sigmoids of 0 and 1
-  expect_host({{64, 8, 2}, 1, 0, 1e-3});  // a variance of the size of eps
+  expect_host({{49, 32, 8}, 2, 0, 40});   // saturated sigmoids
+  expect_host({{64, 8, 2}, 1, 0, 1e-3});  // variance comparable to eps
 }
 
 TEST(EvoNormHost, FarFromZeroTheSigmoidEnds) {

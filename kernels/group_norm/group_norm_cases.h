@@ -1,5 +1,4 @@
-// What the tests of the host's and of the device's versions compare with: the numbers of a case, the reference in double, and the
-// magnitudes that rounding errors are relative to. Included by tests only.
+// Test cases shared by the host and CUDA tests: inputs, reference results in double, and magnitudes for the error bounds.
 #pragma once
 
 #include "kernels/group_norm/group_norm.h"
@@ -9,7 +8,7 @@ namespace skewbench::group_norm::cases {
 
 using namespace norm_tests;
 
-/// flags: affine, relu, add.
+/// The bits of `flags` are affine, relu and add.
 inline Problem problem(int64_t pixels, int64_t c, int64_t groups, int flags = 1) {
   return {.pixels = pixels, .c = c, .groups = groups, .affine = (flags & 1) != 0, .relu = (flags & 2) != 0, .add = (flags & 4) != 0};
 }
@@ -40,7 +39,7 @@ struct Expected {
         of_rstd(of_mean.size());
     run_ref(BasicForward<double>{p, at.n, to_double(x).data(), to_double(gamma).data(), to_double(beta).data(), to_double(residual).data(),
                                  of_y.data(), of_mean.data(), of_rstd.data()});
-    y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);  // and so they are given to the backward pass
+    y = to_float(of_y), mean = to_float(of_mean), rstd = to_float(of_rstd);  // backward uses these rounded values
     Doubles of_dgamma(gamma.size()), of_dbeta(gamma.size());
     run_ref(BasicBackward<double>{p, at.n, to_double(x).data(), to_double(y).data(), to_double(dy).data(), to_double(gamma).data(),
                                   to_double(mean).data(), to_double(rstd).data(), of_dx.data(), of_dresidual.data(), of_dgamma.data(),
@@ -78,7 +77,7 @@ struct Expected {
   void expect_forward(const Case& at, std::span<const float> got_y, std::span<const float> got_mean, std::span<const float> got_rstd,
                       double roundings = 8) const {
     EXPECT_TRUE(test_arrays::within(got_y, y, y_size, roundings));
-    // The mean is rounded to float, and off by some roundings of the spread; rstd by those of the squares' sum and of the root.
+    // The mean's error is its own rounding plus a few roundings of the spread. rstd's comes from the sum of squares and the root.
     EXPECT_TRUE(compare(got_mean, mean, 8 * kEpsilon * at.spread, kEpsilon).ok);
     EXPECT_TRUE(compare(got_rstd, rstd, 0, 8 * kEpsilon).ok);
   }

@@ -1,5 +1,5 @@
-// Every CUDA version against the reference in double, on the same numbers: groups of every awkward size, all flags, means that dwarf
-// the spread, outputs over inputs.
+// Compares every CUDA version with the double reference: awkward group sizes, all flags, means much larger than the spread, and in-place
+// calls.
 #include "kernels/group_norm/group_norm_cases.h"
 
 namespace skewbench::group_norm {
@@ -11,8 +11,8 @@ using test_arrays::run_version;
 using test_arrays::same_bits;
 using test_arrays::version_name;
 
-// c / groups of 1 and 4 with as many pixels as leave a lane, a warp or a row of threads with one element, and one more; packs that are
-// no power of two; more channels than a warp's or a block's columns; and more elements than a block has threads.
+// Covers c / groups of 1 and 4 with pixel counts at the boundaries of a lane, warp and thread row; pack counts that are not powers of two;
+// more channels than a warp or block has columns; and more elements than a block has threads.
 std::vector<Case> all_cases() {
   std::vector<Case> all;
   int i = 0;
@@ -38,7 +38,7 @@ std::vector<Case> all_cases() {
     tiny.problem.eps = 1e-12f;
     all.push_back(tiny);
   }
-  all.push_back({problem(64, 8, 2), 1, 0, 1e-3});  // a variance of the size of eps
+  all.push_back({problem(64, 8, 2), 1, 0, 1e-3});  // variance comparable to eps
   all.push_back({problem(64, 6, 2), 1, 0, 1e-3});
   for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
@@ -60,7 +60,7 @@ struct ForwardOnDevice : OnDevice {
   Forward a;
 };
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool expect_forward(const device::Version<Forward>& version, const Case& at) {
   SCOPED_TRACE(at.text());
   const Expected e(at);
@@ -97,13 +97,13 @@ TEST_P(GroupNormCudaForward, AConstantGivesTheShift) {
 
 TEST_P(GroupNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
   NEEDS_DEVICE();
-  const Case at{problem(400, 16, 2)};  // the first element of a group is what its moments are relative to
+  const Case at{problem(400, 16, 2)};  // a group's first element is the pivot of its moments
   Expected e(at);
   e.x[0] = 1e4f, e.x[8] = -1e4f;
   e.compute(at);
   const ForwardOnDevice on(at, e);
   on.run(GetParam());
-  // A group has 3200 elements, so the first is 56 standard deviations from the mean: differences from it carry 56 roundings.
+  // With 3200 elements per group, the pivot is 56 standard deviations from the mean, so differences carry 56 roundings.
   EXPECT_TRUE(compare(on.get(on.a.y), e.y, 56 * kEpsilon, 4 * kEpsilon).ok);
   EXPECT_TRUE(compare(on.get(on.a.rstd), e.rstd, 0, 56 * kEpsilon).ok);
 }
@@ -235,7 +235,7 @@ TEST_P(GroupNormCudaBackward, NanStaysInItsGroup) {
   for (std::size_t c = 0; c < 32; ++c) EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 4) && std::isnan(dbeta[c]) == (c == 4)) << c;
 }
 
-// --- loops over the grid, limits, refusals -------------------------------------------------------------------------
+// --- grid-stride loops, limits, rejected problems ------------------------------------------------------------------
 
 TEST(GroupNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   NEEDS_DEVICE();
@@ -243,7 +243,7 @@ TEST(GroupNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   for (const int flags : {2, 4, 6}) {
     const Case at{problem(1500, 4, 1, flags)};
     EXPECT_TRUE(expect_forward(forward_versions()[0], at) && expect_backward(backward_versions()[0], at));
-    // Into an allocation of y alone: what a pass does to a guard behind it, adding nothing to it, would not be seen.
+    // Use an exact allocation for y. A guard would not reveal an overrun that adds zero to it.
     ForwardOnDevice on(at, Expected(at));
     device::Array<float> exact(at.size());
     on.a.y = exact.data();

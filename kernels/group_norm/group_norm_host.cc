@@ -1,10 +1,10 @@
-// A sample is read as rows of lcm(c, 16) floats (8 without AVX-512): whole pixels and whole registers, so that a lane always
-// holds the same channel and every c is vectorised alike. Blocks are the registers of a row; up to four blocks are
-// carried through all rows at once, with several rows in flight to hide the latency of the additions. What is left
-// behind the last whole row (fewer pixels than lanes, none when these divide c) is done element by element.
+// Group norm on the CPU. A sample is read as rows of lcm(c, 16) floats, or lcm(c, 8) without AVX-512. A row holds whole pixels and whole
+// registers, so each lane keeps one channel and any c is vectorised. A block is one register of a row. Up to four blocks are processed
+// together, with several rows in flight to hide addition latency. The tail after the last whole row is handled element by element. It has
+// fewer pixels than lanes, and is empty if the lane count divides c.
 //
-// Products are a * b + c, not std::fma: GCC 12 breaks some loops of fma over the lanes of a register into 16 scalars (three
-// times slower), and these passes wait for the second-level cache, not for arithmetic.
+// The code uses a * b + c rather than std::fma, because GCC 12 splits some fma loops into 16 scalar operations (three times slower). These
+// passes are bound by L2 rather than arithmetic.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -23,11 +23,11 @@ using lanes::load;
 using lanes::store;
 constexpr int64_t kLanes = lanes::kWidth;
 using Lanes = lanes::Float<lanes::kWidth>;
-// Sums, and what a loop keeps of each block, have to fit into the 32 registers of AVX-512, or into 16.
+// The sums and per-block constants must fit into 32 registers with AVX-512, and 16 without.
 constexpr int kMostBlocks = lanes::kHasAvx512 ? 4 : 2;
 constexpr int kSumsInFlight = lanes::kHasAvx512 ? 8 : 4;
 
-// Where the lanes of a row lie.
+// Row geometry, and the channel and group of each lane.
 struct Rows {
   explicit Rows(const Problem& problem)
       : c(problem.c), c_per_group(problem.c / problem.groups), width(std::lcm(problem.c, kLanes)),
@@ -39,13 +39,13 @@ struct Rows {
   }
   int64_t channel(int64_t lane) const { return channels[static_cast<std::size_t>(lane)]; }
   int64_t group(int64_t lane) const { return groups[static_cast<std::size_t>(lane)]; }
-  // The tail starts with channel 0, as a row does, and is shorter: its elements have the channels of the first lanes.
+  // The tail is a partial row, so its elements have the channels of the first lanes.
   int64_t tail() const { return count * width; }
   int64_t c, c_per_group, width, count, elements;
   std::vector<int64_t> channels, groups;  // per lane
 };
 
-// body(K, first): K consecutive blocks from block `first` on, K a compile-time constant.
+// Calls body(K, first) for runs of K blocks that start at block `first`. K is a compile-time constant.
 template <class Body>
 void for_blocks(const Rows& rows, Body body) {
   const int64_t blocks = rows.width / kLanes;
@@ -56,8 +56,8 @@ void for_blocks(const Rows& rows, Body body) {
   for (; first < blocks; ++first) body(std::integral_constant<int, 1>(), first);
 }
 
-// Sums over all rows of kTerms terms per lane. term(offset, k, sums) adds the terms of the lanes at `offset`, which belong
-// to block first + k, to sums[0 .. kTerms). The result of a term lies at out[term * width + lane].
+// Sums kTerms terms per lane over all rows, into out[term * width + lane]. term(offset, k, sums) adds the terms at `offset`, which belong
+// to block first + k, to sums[0 .. kTerms).
 template <int kTerms, int K, class Term>
 void sum_rows(const Rows& rows, int64_t first, const Term& term, float* out) {
   constexpr int kRows = std::min(4, kSumsInFlight / K);
@@ -75,14 +75,14 @@ void sum_rows(const Rows& rows, int64_t first, const Term& term, float* out) {
     }
 }
 
-// body(offset, k) for the lanes of blocks first + k of all rows, k in [0, K).
+// Calls body(offset, k) for block first + k of every row, k in [0, K).
 template <int K, class Body>
 void for_rows(const Rows& rows, int64_t first, const Body& body) {
   const int64_t width = rows.width, last = rows.count * width;
   for (int64_t row = 0; row < last; row += width) lanes::unrolled<K>([&](auto k) { body(row + (first + k) * kLanes, k); });
 }
 
-// K registers of values per lane, from block `first` on.
+// Loads K registers of per-lane values, starting at block `first`.
 template <int K>
 std::array<Lanes, K> load_blocks(const AlignedVector<float>& lanes, int64_t first) {
   std::array<Lanes, K> blocks;
@@ -90,7 +90,7 @@ std::array<Lanes, K> load_blocks(const AlignedVector<float>& lanes, int64_t firs
   return blocks;
 }
 
-// Per lane of a row, and per group: what the passes over a sample exchange.
+// Intermediate results between a sample's passes, per lane and per group.
 struct Scratch {
   Scratch(const Rows& rows, int64_t groups)
       : sums(static_cast<std::size_t>(2 * rows.width)), mean(static_cast<std::size_t>(rows.width)), factor(mean.size()), shift(mean.size()),
@@ -105,7 +105,7 @@ void fill_lanes(const Rows& rows, AlignedVector<float>& lanes, Value value) {
   for (int64_t i = 0; i < rows.width; ++i) lanes[static_cast<std::size_t>(i)] = value(i);
 }
 
-// Adds the lanes' sums of kTerms terms and those of the tail to the groups' sums.
+// Reduces the per-lane sums and the tail to per-group sums, for kTerms terms.
 template <int kTerms, class Tail>
 void reduce_to_groups(const Rows& rows, int64_t groups, Scratch& scratch, Tail tail) {
   double* sums = scratch.group_sums.data();
@@ -118,8 +118,7 @@ void reduce_to_groups(const Rows& rows, int64_t groups, Scratch& scratch, Tail t
   }
 }
 
-// Mean and rstd of each group of one sample. The second pass takes squares about a mean that is already rounded to
-// float, and corrects for what that rounding left.
+// Computes mean and rstd for each group of a sample. The second pass centres on the mean rounded to float and corrects for that rounding.
 void statistics(const Problem& problem, const Rows& rows, Scratch& scratch, const float* x, float* mean, float* rstd) {
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
   for_blocks(rows, [&](auto k, int64_t first) {
@@ -145,7 +144,7 @@ void statistics(const Problem& problem, const Rows& rows, Scratch& scratch, cons
     const double offset = scratch.group_sums[static_cast<std::size_t>(g)] / size;
     const double variance = scratch.group_sums[static_cast<std::size_t>(problem.groups + g)] / size - offset * offset;
     mean[g] = static_cast<float>(mean[g] + offset);
-    // a variance of zero may come out below it; a NaN must stay one
+    // Rounding can make a zero variance negative. Clamp it, but preserve NaN.
     rstd[g] = static_cast<float>(1 / std::sqrt((variance < 0 ? 0 : variance) + problem.eps));
   }
 }
@@ -171,7 +170,7 @@ void normalise(const Rows& rows, const Scratch& scratch, const float* x, const f
   }
 }
 
-// The gradient that the ReLU lets through.
+// Returns dy masked by the ReLU.
 template <bool kRelu>
 Lanes passed(const float* y, const float* dy, int64_t at) {
   const Lanes gradient = load<Lanes>(dy + at);
@@ -183,7 +182,7 @@ float passed_one(const float* y, const float* dy, int64_t at) {
   return kRelu && !(y[at] > 0) ? 0 : dy[at];
 }
 
-// First pass of the backward: sums per lane of g and of g * (x - mean); g is stored where it is wanted.
+// First backward pass: per-lane sums of g and g * (x - mean). Also stores g if requested.
 template <bool kRelu, bool kStore>
 void sum_gradients(const Rows& rows, Scratch& scratch, const float* x, const float* y, const float* dy, float* kept) {
   for_blocks(rows, [&](auto k, int64_t first) {
@@ -251,7 +250,7 @@ void run_host(const Backward& a) {
   const double size = static_cast<double>(problem.pixels * rows.c_per_group);
   auto* const first_pass = problem.relu ? (keeps ? &sum_gradients<true, true> : &sum_gradients<true, false>)
                                         : (keeps ? &sum_gradients<false, true> : &sum_gradients<false, false>);
-  // With the residual's gradient stored the second pass reads that, already masked.
+  // If dresidual is stored, the second pass reads it and needs no mask.
   auto* const second_pass = problem.relu && !keeps ? &input_gradient<true> : &input_gradient<false>;
   if (wants_affine) {
     std::fill(a.dgamma, a.dgamma + problem.c, 0.0f);

@@ -58,7 +58,7 @@ void run_ref(const BasicBackward<T>& a) {
     for (int64_t g = 0; g < problem.groups; ++g) {
       const int64_t begin = i * sample + g * c_per_group;
       const double m = mean[i * problem.groups + g], r = rstd[i * problem.groups + g];
-      double sum = 0, sum_xhat = 0;  // of gamma * g and gamma * g * xhat over the group
+      double sum = 0, sum_xhat = 0;  // group sums of gamma * g and gamma * g * xhat
       for (int64_t k = 0; k < c_per_group; ++k) {
         const int64_t channel = g * c_per_group + k;
         double dbeta_k = 0, dgamma_k = 0;

@@ -1,5 +1,5 @@
-// Group norm: hand-computed, central differences, host against reference over shapes that do and do not fill the
-// registers, a mean that dwarfs the spread, fused forms, aliasing, determinism.
+// Tests group norm with hand-computed values and central differences. Compares the host version with the reference for full and partial
+// registers, large means and fused forms. Also covers aliasing and determinism.
 #include "kernels/group_norm/group_norm_cases.h"
 
 namespace skewbench::group_norm {
@@ -61,7 +61,7 @@ void expect_host(const Case& at) {
   SCOPED_TRACE(at.text());
   const Expected e(at);
   const OnHost got(at, e);
-  // It subtracts the mean as a float: half an ulp of it, in units of the spread.
+  // The host subtracts the mean as a float, which adds half an ulp of the mean relative to the spread.
   e.expect_forward(at, got.y.span(), got.mean.span(), got.rstd.span(), 8 + std::fabs(at.mean) / at.spread);
   e.expect_backward(at, got.dx.span(), got.dresidual.span(), got.dgamma.span(), got.dbeta.span());
 }
@@ -84,8 +84,7 @@ TEST(GroupNorm, AMeanThatDwarfsTheSpread) {
 }
 
 TEST(GroupNorm, AConstantInputGivesTheShift) {
-  // 1234.567 times 512 needs more bits than a float has: a mean from one pass in float is off by several ulps, which
-  // 1 / sqrt(eps) = 316 would blow up.
+  // 1234.567 * 512 needs more bits than a float has. A one-pass float mean would be off by several ulps, amplified by 1 / sqrt(eps) = 316.
   const Case at{problem(1024, 32, 2)};
   Expected e(at);
   e.x.assign(e.x.size(), 1234.567f);

@@ -1,4 +1,4 @@
-// The fully connected layer on the CPU: oneDNN's matrix product on the arrays as they lie.
+// Fully connected layer on the CPU, using oneDNN's matrix product without repacking.
 #include "kernels/linear/linear.h"
 #include "kernels/products/dnnl_support.h"
 
@@ -24,13 +24,13 @@ void run_host(const Forward& a) {
   const auto [problem, n, x, weights, bias, y, relu] = a;
   check(problem, n);
   const int64_t k = problem.k;
-  // The bias goes in first and the product is added to it.
+  // Initialise y with the bias and accumulate the product into it.
   if (bias)
     for (int64_t i = 0; i < n; ++i)
       for (int64_t j = 0; j < k; ++j) y[i * k + j] = bias[j];
   multiply('N', 'T', n, k, problem.c, x, weights, bias ? 1.0f : 0.0f, y);
   if (relu)
-    for (int64_t i = 0; i < n * k; ++i) y[i] = y[i] <= 0 ? 0 : y[i];  // a NaN stays
+    for (int64_t i = 0; i < n * k; ++i) y[i] = y[i] <= 0 ? 0 : y[i];  // NaN propagates
 }
 
 void run_host(const BackwardInput& a) {

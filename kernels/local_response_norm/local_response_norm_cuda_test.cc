@@ -1,5 +1,5 @@
-// Every CUDA version against the reference, both forms: windows that hang over every border, rows around a block, channels around
-// a quad; scales of integers to the bit, all else within the bound of sums, a power and a quotient in float.
+// Compares every CUDA version with the reference in both forms: windows that cross every border, and sizes near block and quad boundaries.
+// Scales of integer inputs must be exact, and everything else within the float error bound.
 #include "kernels/local_response_norm/local_response_norm.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -45,15 +45,15 @@ std::string text(const Problem& p) {
 constexpr int64_t kBatch = 2;
 int64_t size_of(const Problem& p) { return kBatch * p.h * p.w * p.c; }
 
-// In units of float's epsilon, relative: a sum of size^2 terms, the power (4 ulps of the approximate instructions and what its
-// exponent's rounding makes of them), a few products.
+// Relative error bound in float epsilons. It covers a sum of size^2 terms, the power (4 ulps from approximate instructions, plus rounding
+// of the exponent) and a few products.
 double roundings(const Problem& p) { return 0.5 * static_cast<double>(p.size * p.size) + 16; }
 
 struct Result {
   Floats y, scale;
 };
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool run(const device::Version<Forward>& version, const Problem& p, const Floats& x, Result& result) {
   const DeviceArray<float> in(x);
   DeviceArray<float> y(size_of(p)), scale(size_of(p));
@@ -140,7 +140,7 @@ TEST_P(ResponseNormCudaBackward, EqualsTheReference) {
     if (!run(GetParam(), p, x, forward, dy, got)) continue;
     ++taken;
     run(GetParam(), p, x, forward, dy, again);
-    // With x below and the rest above zero the two terms of dx have the same sign: the sum of the magnitudes.
+    // With x negative and all else positive, both terms of dx have the same sign, which gives the sum of magnitudes.
     auto minus_x = magnitudes(x);
     for (float& value : minus_x) value = -value;
     const Floats magnitude = reference(p, minus_x, {magnitudes(forward.y), forward.scale}, magnitudes(dy));

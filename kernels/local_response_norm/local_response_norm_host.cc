@@ -1,5 +1,5 @@
-// The window's sum is taken along contiguous floats: across channels in a padded copy of a pixel, within a channel in
-// a padded copy of a row into which the rows of the window were added. Every loop is vectorised over the row.
+// Window sums run over contiguous floats, so every loop is vectorised. Across channels they use a padded copy of a pixel. Within a channel
+// they use a padded row that holds the sum of the window's rows.
 #include <algorithm>
 #include <cmath>
 
@@ -47,7 +47,7 @@ class WindowSums {
  private:
   Problem problem_;
   bool within_;
-  int64_t step_, row_;  // floats from one value of a window to the next; floats of a row
+  int64_t step_, row_;  // stride within a window, and row length, in floats
   AlignedVector<float> padded_;
 };
 
@@ -56,7 +56,7 @@ float alpha_per_element(const Problem& problem) {
   return problem.alpha / (problem.form == Form::within_channel ? size * size : size);
 }
 
-// body(power) with power(s) = s^-beta: by two square roots for Caffe's 0.75, which unlike powf is vectorised.
+// Calls body(power) with power(s) = s^-beta. Caffe's beta = 0.75 uses two square roots, which vectorise, unlike powf.
 template <class Body>
 void with_power(float beta, Body body) {
   if (beta == 0.75f)

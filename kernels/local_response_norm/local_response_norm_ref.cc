@@ -14,7 +14,7 @@ void check(const Problem& problem) {
 
 namespace {
 
-// The sum of value(element) over the window around (row, column, channel); elements count from the sample's start.
+// Sums value(element) over the window around (row, column, channel). `element` is an index within the sample.
 template <class Value>
 double window_sum(const Problem& problem, int64_t row, int64_t column, int64_t channel, Value value) {
   const int64_t reach = (problem.size - 1) / 2;

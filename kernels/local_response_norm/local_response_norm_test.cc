@@ -1,4 +1,4 @@
-// Local response normalisation, both forms: hand-computed, central differences, host against reference.
+// Tests both forms of local response normalisation: hand-computed values, central differences, and host against reference.
 #include "kernels/local_response_norm/local_response_norm.h"
 
 #include "kernels/testing/test_arrays.h"
@@ -21,7 +21,7 @@ TEST(LocalResponseNorm, HandComputedAcrossChannels) {
 }
 
 TEST(LocalResponseNorm, HandComputedWithinAChannel) {
-  // A row of three pixels, two channels. The window is 3 x 3, its divisor 9 at the border too: alpha / 9 = 1.
+  // A row of three pixels with two channels. The 3 x 3 window divides by 9 even at the border, and alpha / 9 = 1.
   const Problem problem{.h = 1, .w = 3, .c = 2, .size = 3, .alpha = 9, .beta = 1, .form = Form::within_channel};
   const double x[] = {1, 10, 2, 20, 3, 30};
   double y[6], scale[6];
@@ -60,8 +60,8 @@ void expect_host_matches(const Problem& problem, int64_t n) {
   run_host(Backward{problem, n, x.data(), y.data(), scale.data(), dy.data(), dx.data()});
   run_ref(BasicForward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data()});
   run_ref(BasicBackward<double>{problem, n, x_double.data(), want_y.data(), want_scale.data(), dy_double.data(), want_dx.data()});
-  // A sum of size^2 positive terms, a power, a product: a relative error of a few roundings each; the gradient
-  // subtracts two terms of that size (|x| < 15, and each ratio of the window is below 15 / scale).
+  // The sum of size^2 positive terms, the power and the product each add a few roundings. The gradient subtracts two terms of that size
+  // (|x| < 15, and each ratio in the window is below 15 / scale).
   const double relative = (static_cast<double>(problem.size * problem.size) + 12) * 0x1p-24;
   const auto expect_close = [&](const Guarded<float>& got, const AlignedVector<double>& want, double absolute, const char* what) {
     const Comparison comparison = compare(AlignedVector<double>(got.span().begin(), got.span().end()), want, absolute, relative);

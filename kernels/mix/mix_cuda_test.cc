@@ -1,5 +1,5 @@
-// Every CUDA version against the reference, to the bit: counts around 16 bytes and a block, numbers of inputs around the unrolled
-// loop and around a launch, strides, unaligned vectors, sums in place.
+// Compares every CUDA version with the reference bit for bit: lengths near 16 bytes and the block size, input counts near the unroll factor
+// and the launch limit, strides, unaligned vectors, and in-place sums.
 #include "kernels/mix/mix.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -23,9 +23,9 @@ template <class T>
 
 struct Case {
   int64_t inputs, count;
-  std::vector<int64_t> strides = {1};  // of input k: strides[k % size]
+  std::vector<int64_t> strides = {1};  // input k uses strides[k % size]
   int64_t out_stride = 1, shift = 0;
-  int64_t in_place = -1;  // the input that out is
+  int64_t in_place = -1;  // index of the input that aliases out
 };
 
 template <class T>
@@ -36,20 +36,20 @@ class MixCuda {
     for (int64_t k = 0; k < at.inputs; ++k) {
       const int64_t stride = at.strides[static_cast<std::size_t>(k) % at.strides.size()];
       values_.push_back(normals<T>(at.count * stride, static_cast<uint32_t>(k)));
-      for (std::size_t i = 2; i < values_.back().size(); i += 5) values_.back()[i] = 0;  // also the negative zero of a product
+      for (std::size_t i = 2; i < values_.back().size(); i += 5) values_.back()[i] = 0;  // also produces products of -0
       on_device_.emplace_back(values_.back(), at.shift);
       of_reference_.push_back({values_.back().data(), stride, weights[static_cast<std::size_t>(k)]});
       of_device_.push_back({on_device_.back().data(), stride, weights[static_cast<std::size_t>(k)]});
     }
   }
 
-  // False where the version does not take the problem.
+  // Returns false if the version rejects the problem.
   bool run(const device::Version<Mix<T>>& version) {
     DeviceArray<T> fresh(at_.count * at_.out_stride, at_.shift);
     DeviceArray<T>* const out = at_.in_place < 0 ? &fresh : &on_device_[static_cast<std::size_t>(at_.in_place)];
     const Mix<T> arguments{of_device_, at_.count, out->data(), at_.out_stride};
     if (!version.why_not(arguments).empty()) return false;
-    auto want = out->download();  // what lies between the strides stays
+    auto want = out->download();  // elements between the strides must not change
     run_ref(Mix<T>{of_reference_, at_.count, want.data(), at_.out_stride});
     run_version(version, "mix", arguments);
     EXPECT_TRUE(same_bytes<T>(out->download(), want));
@@ -78,9 +78,9 @@ std::vector<Case> cases() {
   list.push_back({4, 37, {2}, 2, 1, 2});
   list.push_back({3, 1030, {1}, 1, 0, 0});
   list.push_back({5, 21, {1}, 1, 0, 4});
-  list.push_back({130, 21, {1}, 1, 0, 3});       // the last launch writes over an input of the first,
-  list.push_back({130, 21, {1}, 1, 0, 100});     // one of a later,
-  list.push_back({130, 21, {2, 1}, 1, 0, 129});  // its own
+  list.push_back({130, 21, {1}, 1, 0, 3});       // out aliases an input of the first launch,
+  list.push_back({130, 21, {1}, 1, 0, 100});     // of the second,
+  list.push_back({130, 21, {2, 1}, 1, 0, 129});  // and of the last
   for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
     test_arrays::Draw draw(i);
     list.push_back({draw.from(1, 20), draw.from(1, 600), {draw.from(1, 2), draw.from(1, 3)}, draw.from(1, 2), draw.from(0, 1)});

@@ -1,5 +1,5 @@
-// Blocks of elements: what several sums take of a vector stays in the first-level caches from one sum to the next, so memory sees each
-// vector once. A few inputs at a time are added in registers.
+// Works in cache-sized blocks. An input block that several sums use stays in L1, so each vector is read from memory once. A few inputs at a
+// time are added in registers.
 #include <algorithm>
 #include <cmath>
 
@@ -14,14 +14,14 @@ namespace skewbench::mix {
 namespace {
 
 constexpr int64_t kBlockBytes = 4096;
-constexpr int64_t kCachedBytes = 2 << 20;  // of results: with their inputs, a core's share of a server's last cache is 2 to 5 MiB
-constexpr std::size_t kGroup = 5;          // inputs added at a time: all of a worker and four neighbours
+constexpr int64_t kCachedBytes = 2 << 20;  // cached output limit; a server core has 2 to 5 MiB of last-level cache, inputs included
+constexpr std::size_t kGroup = 5;          // inputs added at a time: a worker and four neighbours
 
 template <class T>
 constexpr int64_t kBlock = kBlockBytes / sizeof(T);
 
-/// sum = the first N inputs, weighted. `past_caches`: the memory of sum, a multiple of 16 bytes, is written without being read before,
-/// and what the caches hold stays.
+/// sum = weighted sum of the first N inputs. With `past_caches`, uses non-temporal stores, which neither read `sum` first nor evict cached
+/// data. `sum` must then be 16-byte aligned.
 template <std::size_t N, class T>
 void add(const T* const* inputs, const T* weights, int64_t count, T* sum, bool past_caches) {
   const T* x[N];
@@ -50,7 +50,7 @@ void add(const T* const* inputs, const T* weights, int64_t count, T* sum, bool p
 
 template <class T>
 const T* gather(const T* from, int64_t stride, int64_t count, T* to) {
-  if (stride == 2)  // one half of an interleaved message: known to the compiler, it is vectorised
+  if (stride == 2)  // half of an interleaved message; the constant stride lets the compiler vectorise
     for (int64_t i = 0; i < count; ++i) to[i] = from[2 * i];
   else
     for (int64_t i = 0; i < count; ++i) to[i] = from[stride * i];
@@ -73,7 +73,7 @@ void mix_block(std::span<const Input<T>> inputs, int64_t begin, int64_t count, T
     if (n < kGroup && !is_last) continue;
     const bool is_result = is_last && out_stride == 1;
     kAdd[n - 1](x, w, count, is_result ? out + begin : sum, is_result && past_caches);
-    x[0] = sum;  // times one: exact
+    x[0] = sum;  // weight 1, which is exact
     w[0] = n = 1;
   }
   for (int64_t i = 0; out_stride != 1 && i < count; ++i) out[(begin + i) * out_stride] = sum[i];
@@ -91,7 +91,7 @@ void mix_host(std::span<const Sum<T>> sums, int64_t count, int64_t out_stride) {
       mix_block(sum.inputs, begin, std::min(kBlock<T>, count - begin), sum.out, out_stride, past_caches && is_aligned);
     }
 #ifdef __SSE2__
-  if (past_caches) _mm_sfence();  // before another process is told that it may read them
+  if (past_caches) _mm_sfence();  // complete the stores before another process is signalled
 #endif
 }
 

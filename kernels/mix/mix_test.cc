@@ -1,4 +1,4 @@
-// mix: hand-computed, the reference and the host version equal to the bit, in place, strides, refusals.
+// Tests mix: hand-computed values, bitwise agreement of host and reference, in-place sums, strides and invalid arguments.
 #include "kernels/mix/mix.h"
 
 #include <gtest/gtest.h>
@@ -60,7 +60,7 @@ void expect_equal_bits(int64_t count, const std::vector<int64_t>& strides, int64
   }
   const std::size_t size = static_cast<std::size_t>(count * out_stride);
   std::vector<T> want(size + 1, poison), got(size + 1, poison);
-  for (std::size_t i = 0; i <= size; ++i) {  // what lies between the strides, and behind the end, must stay
+  for (std::size_t i = 0; i <= size; ++i) {  // elements between the strides and past the end must not change
     if (i % static_cast<std::size_t>(out_stride) != 0 || i == size) want[i] = got[i] = guard;
   }
   run_ref(Mix<T>{inputs, count, want.data(), out_stride});
@@ -99,7 +99,7 @@ TEST(Mix, TheOutputMayBeAnyInput) {
   }
 }
 
-// A ring of five: each vector is in three sums, and every sum has its own length of the list.
+// A ring of five. Each vector is in three sums, and the sums have different input counts.
 TEST(Mix, SumsFormedTogetherEqualThoseFormedAlone) {
   const int64_t count = 5003;
   std::vector<std::vector<float>> data;
@@ -119,12 +119,12 @@ TEST(Mix, SumsFormedTogetherEqualThoseFormedAlone) {
   }
 }
 
-// So many that they do not fit a cache: written past it, at any alignment, over one of their inputs, too.
+// Outputs too large for the cache use non-temporal stores. Covers all alignments and in-place sums.
 TEST(Mix, ManySumsFormedTogetherEqualTheReference) {
   constexpr int64_t kCount = 1003;
   constexpr std::size_t kSums = 300;
   const std::vector<double> a = draw<double>(kCount, 0), b = draw<double>(kCount, 1);
-  std::vector<double> want = draw<double>(kCount * kSums, 2), got = want;  // neighbours differ in their alignment
+  std::vector<double> want = draw<double>(kCount * kSums, 2), got = want;  // adjacent outputs differ in alignment
   Sums<double> sums(Memory(), kCount, 1);
   for (std::size_t i = 0; i < kSums; ++i) {
     const auto at = static_cast<std::ptrdiff_t>(i) * kCount;

@@ -1,5 +1,5 @@
-// Every CUDA version against the reference: maxima and workspaces byte for byte, averages and gradients exact for integers and
-// within the bound of a float sum otherwise.
+// Compares every CUDA version with the reference. Maxima and workspaces must match byte for byte. Averages and gradients must be exact for
+// integers, and otherwise within the error bound of a float sum.
 #include "kernels/pooling/pooling.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -25,8 +25,8 @@ struct Case {
   Problem problem;
 };
 
-// Windows that overlap, touch and leave gaps, hang over every border; rows of less than a block, exactly one, and more, counted
-// in channels and in quads of them.
+// Windows that overlap, touch, leave gaps and cross every border. Rows shorter than, equal to and longer than a block, both in channels and
+// in quads.
 std::vector<Case> cases() {
   struct Shape {
     int64_t n, h, w, c, window, stride, pad;
@@ -51,7 +51,7 @@ std::vector<Case> cases() {
                                    {1, 8, 8, 1},
                                    {1, 9, 9, 3},
                                    {1, 8, 12, 2}})
-    result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // whose window is ignored
+    result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // the window is ignored
   for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
     test_arrays::Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), least = std::max<int64_t>(1, window - 2 * pad);
@@ -86,7 +86,7 @@ Result reference(const Case& at, const Floats& x, const Floats& dy) {
   return r;
 }
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool run(const device::Version<Forward>& version, const Case& at, const Floats& x, Result& result) {
   const auto& [n, problem] = at;
   const DeviceArray<float> in(x);
@@ -128,7 +128,7 @@ TEST_P(PoolingCudaForward, EqualsTheReference) {
   for (const Case& at : cases()) {
     SCOPED_TRACE(text(at));
     const Floats dy(static_cast<std::size_t>(at.problem.y_size(at.n)));
-    // Few values, so that windows are full of equal maxima; sums and quotients of integers are exact or rounded once.
+    // Few distinct values produce many ties. Sums of integers are exact, and quotients are rounded once.
     const auto integers = small_integers<float>(at.problem.x_size(at.n), 2, 0), real = normals<float>(at.problem.x_size(at.n), 1);
     Result got, again;
     if (!run(GetParam(), at, integers, got)) continue;
@@ -178,7 +178,7 @@ TEST(PoolingCuda, TheFirstNanWinsAndMinusInfinityIsAValue) {
   }
   for (std::size_t tap = 0; tap < 9; ++tap) x[tap * 16 + 15] = -std::numeric_limits<float>::infinity();
   for (const auto& version : forward_versions()) {
-    if (version.number == 3) continue;  // it averages
+    if (version.number == 3) continue;  // v3 has no maximum
     SCOPED_TRACE(version.idea);
     Result got;
     ASSERT_TRUE(run(version, at, x, got));
@@ -197,7 +197,7 @@ TEST(PoolingCuda, AMaximumNeedsNoWorkspace) {
   const auto x = normals<float>(problem.x_size(1), 6);
   const DeviceArray<float> in(x);
   for (const auto& version : forward_versions()) {
-    if (version.number == 3) continue;  // it averages
+    if (version.number == 3) continue;  // v3 has no maximum
     DeviceArray<float> y(problem.y_size(1));
     run_version(version, "pooling forward", Forward{problem, 1, in.data(), y.data(), nullptr});
     EXPECT_TRUE(same_bits(y.download(), reference({1, problem}, x, Floats(16)).y)) << version.idea;
@@ -223,7 +223,7 @@ TEST(PoolingCuda, TheVendorsAverages) {
 }
 
 TEST(PoolingCuda, BytesCountWhatTheWindowsSee) {
-  // 5 columns, windows of 2 every 3: columns 0, 1, 3, 4 of each seen row, rows alike.
+  // Windows of 2 with stride 3 cover indices 0, 1, 3, 4 out of 5 on both axes.
   EXPECT_EQ((Forward{{Kind::max, 5, 5, 7, 2, 3, 0, false}, 2, nullptr, nullptr, nullptr}.bytes_read()), 4 * 2 * 4 * 4 * 7);
   EXPECT_EQ((Forward{{Kind::max, 5, 6, 1, 3, 1, 1, false}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 30);
   EXPECT_EQ((Forward{{Kind::global_average, 5, 6, 2}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 60);

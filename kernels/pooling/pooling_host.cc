@@ -1,6 +1,5 @@
-// Pooling on the CPU. Channels are contiguous in NHWC, so every lane of a register is one channel, and ties and NaN are
-// decided lane by lane as in the reference. Both directions gather: an output, or a dx, is finished in registers and
-// stored once; backward needs no zeroed array to add into.
+// Pooling on the CPU, vectorised over the contiguous NHWC channels. Ties and NaN are resolved per lane as in the reference. Both directions
+// gather, so each output or dx is completed in registers and stored once, without prior zeroing.
 #include "kernels/base/error.h"
 #include "kernels/base/lanes.h"
 #include "kernels/pooling/pooling.h"
@@ -21,7 +20,7 @@ void check(const Problem& problem, int64_t n) {
   REQUIRE(n > 0, "pooling: batch size {} must be positive", n);
 }
 
-/// The taps of a window that lie inside the image along one direction: begin .. end-1, never none.
+/// The taps [begin, end) of a window that are inside the image, along one axis. Never empty.
 struct Taps {
   int64_t start;  ///< image coordinate of tap 0, negative in the padding
   int64_t begin, end;
@@ -40,7 +39,7 @@ std::vector<Taps> all_taps(const Problem& problem, int64_t count, int64_t extent
   return result;
 }
 
-/// The windows that see coordinate `at`: begin .. end-1, none where the stride leaves gaps.
+/// The windows [begin, end) that contain coordinate `at`. Empty if the stride skips it.
 struct Windows {
   int64_t begin, end;
 };
@@ -59,8 +58,8 @@ std::vector<Windows> all_windows(const std::vector<Taps>& taps, int64_t extent) 
   return result;
 }
 
-/// One block of N channels of a maximum. `x` points to the block at the image's first pixel. kWindow: the window's size
-/// where all of it lies in the image, so that the loops are written out; 0 for any.
+/// Maximum over a window for a block of N channels. `x` points to the block in the image's first pixel. A non-zero kWindow is the size of a
+/// fully interior window and unrolls the loops. 0 handles any window.
 template <int kWindow, int N>
 SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps rows, Taps columns, float* y, uint8_t* winner) {
   using Float = lanes::Float<N>;
@@ -73,11 +72,11 @@ SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps
     if (winner) store(winner, lanes::narrow<N>(winning_tap));
   };
   if constexpr (kWindow > 0) {
-    // Without NaN: the maximum first, then the first tap that equals it. Nothing but the maximum waits for another tap.
+    // Without NaN, find the maximum and then the first tap equal to it. Only the maximum forms a dependency chain.
     constexpr int kTaps = kWindow * kWindow;
     Float value[kTaps], sum{};
     lanes::unrolled<kTaps>([&](auto tap) { value[tap] = at(tap / kWindow, tap % kWindow), sum += value[tap]; });
-    if (!lanes::has_nan(sum)) {  // infinities of both signs look like a NaN here and take the other way, too
+    if (!lanes::has_nan(sum)) {  // opposite infinities also sum to NaN and take the general path
       Float best = value[0];
       lanes::unrolled<kTaps>([&](auto tap) { best = lanes::larger_or_second(value[tap], best); });
       Int winning_tap{};
@@ -92,8 +91,7 @@ SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps
   Int winning_tap = number(rows.begin, columns.begin);
   for (int64_t r = rows.begin; r < rows.end; ++r)
     for (int64_t s = columns.begin; s < columns.end; ++s) {
-      // Strictly greater, so that the first of equal values stays (the first tap against itself, too); a NaN, which is
-      // not less or equal either, beats a number but not a NaN.
+      // Only a strictly greater value wins, so ties keep the first tap. A NaN replaces a number but not an earlier NaN.
       const Float value = at(r, s);
       const Int wins = ~(value <= best) & (best == best);
       best = wins ? value : best;
@@ -105,9 +103,9 @@ SKEWBENCH_INLINE void max_of_window(const Problem& problem, const float* x, Taps
 template <int kWindow, int N>
 SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, Taps rows, Taps columns, float* y) {
   using Float = lanes::Float<N>;
-  // One partial sum a row: the average over a whole image keeps its precision.
+  // Summing per row keeps a global average accurate.
   Float total{};
-  if constexpr (kWindow > 0) rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};  // known: unrolls
+  if constexpr (kWindow > 0) rows = {rows.start, 0, kWindow}, columns = {columns.start, 0, kWindow};  // enables unrolling
   for (int64_t r = rows.begin; r < rows.end; ++r) {
     Float sum{};
     for (int64_t s = columns.begin; s < columns.end; ++s)
@@ -117,16 +115,16 @@ SKEWBENCH_INLINE void average_of_window(const Problem& problem, const float* x, 
   store(y, total / broadcast<Float>(float(rows.count() * columns.count())));
 }
 
-/// The most common pooling: 2x2 maxima that tile the image, with channels in one block of eight or in whole ones.
-/// A batch is then one tall image.
+/// Detects the most common case: 2x2 maxima that tile the image, with at most eight channels or whole blocks of them. The batch can then be
+/// treated as one tall image.
 bool halves(const Problem& problem) {
   return problem.kind == Kind::max && problem.window == 2 && problem.stride == 2 && problem.pad == 0 &&
          problem.h % 2 + problem.w % 2 == 0 && (problem.c < 8 || problem.c % 8 == 0);
 }
 
 /// Calls visit(offset in the output, offset of its window in the input, lanes) for all outputs of `row`, in order.
-/// A block with fewer than eight channels runs over into the next pixels, which are written after it.
-/// The end of the array has no room for that and takes single channels.
+/// A block with fewer than eight channels spills into the next pixels, which are overwritten later. At the end of the array there is no
+/// room to spill, so channels are processed singly.
 template <class Visit>
 SKEWBENCH_INLINE void for_halved_row(int64_t row, int64_t rows, int64_t q_extent, int64_t c, Visit visit) {
   const int64_t size = q_extent * c;
@@ -199,15 +197,15 @@ void run_host(const Backward& a) {
   const int64_t c = problem.c, q_extent = problem.q();
   const auto rows = all_taps(problem, problem.p(), problem.h), columns = all_taps(problem, q_extent, problem.w);
   const auto row_windows = all_windows(rows, problem.h), column_windows = all_windows(columns, problem.w);
-  // What each pixel of an image receives, listed once for all images: from dy[offset], if that window's winner is `tap`
-  // (maximum) or always, times `share` (average).
+  // Contributions to each pixel, computed once for all images. For a maximum, dy[offset] counts if the window's argmax is `tap`. For an
+  // average, it is multiplied by `share`.
   struct Share {
     int64_t offset;
     int32_t tap;
     float share;
   };
   std::vector<Share> all_shares;
-  std::vector<std::size_t> begin{0};  // pixel i's are all_shares[begin[i]] .. [begin[i + 1] - 1]
+  std::vector<std::size_t> begin{0};  // pixel i owns all_shares[begin[i] .. begin[i + 1])
   for (int64_t row = 0; row < problem.h; ++row)
     for (int64_t column = 0; column < problem.w; ++column) {
       const Windows ps = row_windows[std::size_t(row)], qs = column_windows[std::size_t(column)];

@@ -13,11 +13,11 @@ int64_t outputs(const Problem& problem, int64_t extent) {
   if (problem.kind == Kind::global_average) return 1;
   const int64_t travel = extent + 2 * problem.pad - problem.window;
   int64_t count = (travel + (problem.ceil ? problem.stride - 1 : 0)) / problem.stride + 1;
-  if ((count - 1) * problem.stride >= extent + problem.pad) --count;  // ceil: the last window would see padding only
+  if ((count - 1) * problem.stride >= extent + problem.pad) --count;  // ceil mode: drop a window that covers only padding
   return count;
 }
 
-/// The rows (or columns) of the image that window number `index` sees: [begin, end), never empty.
+/// The image rows (or columns) [begin, end) that window `index` covers. Never empty.
 struct Span {
   int64_t begin, end, start;  ///< start: where the window begins, padding included; begin = max(start, 0)
 };

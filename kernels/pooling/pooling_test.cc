@@ -26,7 +26,7 @@ TEST(PoolingShape, FloorCeilAndCaffesRule) {
   EXPECT_EQ(outputs(32, 3, 2, 0, false), 15);
   EXPECT_EQ(outputs(32, 3, 2, 0, true), 16);
   EXPECT_EQ(outputs(28, 3, 2, 0, true), 14);
-  EXPECT_EQ(outputs(7, 3, 2, 0, true), 3);  // divides: the same in both modes
+  EXPECT_EQ(outputs(7, 3, 2, 0, true), 3);  // divides evenly, so both modes agree
   EXPECT_EQ(outputs(4, 2, 2, 1, true), 3);
   EXPECT_EQ(outputs(5, 2, 2, 1, true), 3);  // ceil alone gives 4: the last window would start at 5, in the padding
   EXPECT_EQ(outputs(3, 2, 3, 1, true), 2);
@@ -64,7 +64,7 @@ TEST(PoolingRef, HandComputed) {
 TEST(PoolingRef, GradientsAreCentralDifferences) {
   for (const Problem& problem : {Problem{kMax, 5, 6, 2, 3, 2, 1, true}, Problem{kAverage, 5, 6, 2, 3, 2, 1, true},
                                  Problem{kAverage, 4, 4, 3, 2, 1, 0, false}, Problem{kGlobal, 3, 4, 2}}) {
-    auto x = normals<double>(problem.x_size(2), 0);  // distinct by far more than the step: a maximum has no kink nearby
+    auto x = normals<double>(problem.x_size(2), 0);  // values differ by far more than the step, so no kink is near
     const auto dy = normals<double>(problem.y_size(2), 1);
     Array<double> y(dy.size()), dx(x.size());
     Array<uint8_t> winner(y.size());
@@ -78,7 +78,7 @@ TEST(PoolingRef, GradientsAreCentralDifferences) {
   }
 }
 
-// --- the host version against it -----------------------------------------------------------------------------------
+// --- the host version ----------------------------------------------------------------------------------------------
 
 struct Case {
   int64_t n;
@@ -158,7 +158,7 @@ Outputs reference_outputs(const Case& at, const Array<float>& x, const Array<flo
 
 bool same_bytes(const Guarded<uint8_t>& a, const Guarded<uint8_t>& b) { return std::ranges::equal(a.span(), b.span()); }
 
-// Integers from -2 to 2, and then the same after a ReLU: windows full of equal values, decided by the order alone.
+// Integers in [-2, 2], before and after a ReLU, produce many ties.
 TEST_P(PoolingHost, TiesGoToTheFirst) {
   const auto& [n, problem] = GetParam();
   auto x = small_integers<float>(problem.x_size(n), 2, 0);
@@ -180,7 +180,7 @@ TEST_P(PoolingHost, RandomNumbersAndTwiceTheSame) {
   const auto x = normals<float>(problem.x_size(n), 2), dy = normals<float>(problem.y_size(n), 3);
   const Outputs got = host_outputs(GetParam(), x, dy, 0), again = host_outputs(GetParam(), x, dy, 1),
                 want = reference_outputs(GetParam(), x, dy);
-  // The gradient goes where it went for x itself, so the magnitude of dx is that of |dy| through the same winners.
+  // The magnitude of dx is |dy| routed through the argmax of the original x.
   Outputs magnitude = reference_outputs(GetParam(), test_arrays::magnitudes(x), test_arrays::magnitudes(dy));
   if (problem.kind == kMax) {
     EXPECT_TRUE(same_bits(got.y.span(), want.y.span()));

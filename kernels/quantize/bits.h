@@ -1,11 +1,11 @@
-// What the bits of messages depend on: how codes are packed, the order of sums, and what happens to one number. For host and device:
-// bits.cuh does it by warps and thread blocks, bits_host.h in vector registers.
+// The rules that determine a message's bits: code packing, summation order and rounding. For host and device. bits.cuh implements them with
+// warps and thread blocks, and bits_host.h with vector registers.
 //
-// BIT PLANES. Codes of `bits` bits each; 32 neighbours are a group, and a group is `bits` words of 32 bits:
+// BIT PLANES. Each code has `bits` bits. A group of 32 consecutive codes is stored as `bits` 32-bit words:
 //
 //   bit i % 32 of word (i / 32) * bits + p  is  bit p of code i
 //
-// The bits behind the last code are 0. There is no padding inside a group whatever the width, and a word is what a warp's ballot gives.
+// Bits past the last code are 0. A group has no padding at any width, and each word corresponds to one warp ballot.
 //
 // ORDERED SUMS, which plain loops, vector registers and thread blocks can all follow. Every term and every partial sum is double.
 //
@@ -14,7 +14,7 @@
 //   ordered_sum(t_0 .. t_n-1)  lane_sum of the chunks' sums; chunk c has the terms 2048 c .. 2048 c + 2047 (the last one may be
 //                              shorter), and its sum is their lane_sum.
 //
-// A lane without a term is 0, and adding 0 changes no sum, so the lanes behind the last term may be left out.
+// Unused lanes are 0 and do not change the sum, so implementations may skip them.
 //
 // ROUNDING: IEEE single precision, each operation rounded once, no contraction.
 #pragma once
@@ -27,13 +27,13 @@
 
 namespace skewbench::quantize {
 
-inline constexpr int kGroup = 32;  // codes of a group: the bits of a word
+inline constexpr int kGroup = 32;  // codes per group, one per bit of a word
 inline constexpr int kLanes = 256;
-inline constexpr int64_t kChunk = 8 * kLanes;  // terms whose sum a thread block computes alone
+inline constexpr int64_t kChunk = 8 * kLanes;  // terms summed by one thread block
 
 constexpr int64_t plane_words(int64_t count, int bits) { return ceil_div(count, kGroup) * bits; }
 
-/// The order of sums in plain loops; term(i) for i in [0, count).
+/// Reference implementation of lane_sum over term(i), i in [0, count).
 template <class Term>
 double lane_sum_ref(int64_t count, Term term) {
   double lanes[kLanes] = {};
@@ -51,17 +51,17 @@ double ordered_sum_ref(int64_t count, Term term) {
   });
 }
 
-/// The scale of a message that has none, because what it encodes holds a NaN or an infinity, or its norm overflows: one
-/// particular NaN, since devices differ in the NaN they compute. Everything decoded with it is a NaN.
+/// The scale stored if the input contains a NaN or an infinity, or its norm overflows. It is a fixed NaN, since devices generate different
+/// NaN patterns. Everything decoded with it is NaN.
 inline constexpr uint32_t kNoScale = 0x7FC00000u;
 
-SKEWBENCH_HOST_DEVICE inline bool is_finite(float value) { return fabsf(value) <= FLT_MAX; }  // a NaN is not
+SKEWBENCH_HOST_DEVICE inline bool is_finite(float value) { return fabsf(value) <= FLT_MAX; }  // false for NaN
 
-/// The scale's bits as they stand in a message.
+/// Returns the scale's representation in a message.
 SKEWBENCH_HOST_DEVICE inline uint32_t scale_bits(float scale) { return is_finite(scale) ? __builtin_bit_cast(uint32_t, scale) : kNoScale; }
 
-/// A level in [0, levels] whose expected value is y = magnitude / scale * levels: the integer part of y, and one more if
-/// draw / 2^32 is below the rest. 0 <= magnitude <= scale and scale > 0, so y is at most `levels`.
+/// Stochastically rounds y = magnitude / scale * levels to a level in [0, levels] with expected value y. Rounds up if draw / 2^32 is below
+/// the fractional part. Requires 0 <= magnitude <= scale and scale > 0.
 SKEWBENCH_HOST_DEVICE inline uint32_t stochastic_level(float magnitude, float scale, float levels, uint32_t draw) {
   const float y = magnitude / scale * levels;
   const uint32_t below = static_cast<uint32_t>(y);
@@ -70,10 +70,10 @@ SKEWBENCH_HOST_DEVICE inline uint32_t stochastic_level(float magnitude, float sc
   return below + (draw < static_cast<uint32_t>(ceilf(rest * 4294967296.0f)) ? 1u : 0u);
 }
 
-/// Level and sign as a code: bit 0 is set for a negative number, the level stands above it. Level 0 has no sign.
+/// Packs the sign into bit 0 (set if negative) and the level into the higher bits. Level 0 has no sign.
 SKEWBENCH_HOST_DEVICE inline uint32_t signed_code(float value, uint32_t level) { return level << 1 | (value < 0 && level > 0 ? 1u : 0u); }
 
-/// The number of a code; exactly +-scale at the highest level, +0 at level 0, NaN if the scale is one.
+/// Decodes a code. Returns exactly +-scale at the highest level, +0 at level 0, and NaN if the scale is NaN.
 SKEWBENCH_HOST_DEVICE inline float decoded(uint32_t code, float scale, float levels) {
   const float magnitude = static_cast<float>(code >> 1) / levels * scale;
   return code & 1 ? -magnitude : magnitude;

@@ -1,4 +1,4 @@
-// bits.h in vector registers. For *_host.cc files.
+// Vectorised counterparts of bits.h, for *_host.cc files.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 namespace skewbench::quantize {
 
-/// codes[32] to words[bits], a byte of the codes at a time: its highest bits are a word, and doubling brings the next ones there.
+/// Packs codes[32] into words[bits], one byte of each code at a time. The top bits form a word, and doubling moves up the next plane.
 inline void pack_group(const uint32_t* __restrict codes, int bits, uint32_t* __restrict words) {
   for (int first = 0; first < bits; first += 8) {
     alignas(32) uint8_t lower[kGroup];
@@ -24,7 +24,7 @@ inline void pack_group(const uint32_t* __restrict codes, int bits, uint32_t* __r
   }
 }
 
-/// words[bits] to codes[32].
+/// Unpacks words[bits] into codes[32].
 inline void unpack_group(const uint32_t* __restrict words, int bits, uint32_t* __restrict codes) {
 #pragma omp simd
   for (int i = 0; i < kGroup; ++i) codes[i] = words[0] >> i & 1u;
@@ -35,7 +35,7 @@ inline void unpack_group(const uint32_t* __restrict words, int bits, uint32_t* _
   }
 }
 
-/// Lane i is lane from[i] of a and b, laid end to end.
+/// Lane i is lane from[i] of the concatenation of a and b.
 SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide from) {
 #ifdef __clang__
   constexpr uint64_t kCount = sizeof a / 8;
@@ -46,13 +46,13 @@ SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide f
 #endif
 }
 
-/// out[i] = draws.of(begin + i) for i in [0, kGroup); begin is a multiple of 4. Who draws for many groups holds a copy of the Draws:
-/// the ten rounds' keys are computed once then, since no store can change them.
+/// out[i] = draws.of(begin + i) for i in [0, kGroup), with `begin` a multiple of 4. In loops, pass a local copy of the Draws. No store can
+/// alias it, so the compiler computes the ten round keys only once.
 SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __restrict out) {
   constexpr uint64_t kMultiplier0 = 0xD2511F53u, kMultiplier1 = 0xCD9E8D57u, kWeyl0 = 0x9E3779B9u, kWeyl1 = 0xBB67AE85u;  // as in philox.h
-  using Words = lanes::Wide;  // a word of a block in the lower half of each lane; what stands above it is never read
+  using Words = lanes::Wide;  // one Philox word in the low half of each lane; the high half is ignored
   constexpr int kBlocks = sizeof(Words) / 8, kRegisters = kGroup / 4 / kBlocks;
-  Words lane, pairs;  // lane i has block i / 2 of the register's lower or upper half, so that pairs of words meet without crossing it
+  Words lane, pairs;  // lane i takes block i / 2 of the lower or upper half, so pairing words needs no cross-register shuffle
   for (int i = 0; i < kBlocks; ++i)
     lane[i] = static_cast<uint64_t>(i / 2 + i % 2 * kBlocks / 2), pairs[i] = static_cast<uint64_t>(i / 2 * 2 + i % 2 * kBlocks);
   Words a[kRegisters], b[kRegisters], c[kRegisters], d[kRegisters];
@@ -78,17 +78,17 @@ SKEWBENCH_INLINE void draw_group(const Draws& draws, int64_t begin, uint32_t* __
   }
 }
 
-/// x[count], or its first 32, to words[bits] with the numbers draws.of(begin) .. draws.of(begin + 31): the codes that signed_code and
-/// stochastic_level give, of magnitudes above `most` as if they were that. 0 <= most <= scale and scale > 0.
+/// Encodes the first min(count, 32) values of x into words[bits] like signed_code and stochastic_level, using the draws that start at
+/// `begin`. Magnitudes are clipped to `most`. Requires 0 <= most <= scale and scale > 0.
 SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, float scale, float levels, const Draws& draws, int64_t begin,
                                    int bits, uint32_t* __restrict words) {
-  alignas(64) float last[kGroup];  // the group that x does not fill
+  alignas(64) float last[kGroup];  // padded copy of a partial group
   if (count < kGroup) std::fill(std::copy_n(x, count, last), last + kGroup, 0.0f);
   const float* const v = count < kGroup ? last : x;
   alignas(64) uint32_t of_group[kGroup], codes[kGroup];
   draw_group(draws, begin, of_group);
-  // Before AVX-512, vector registers convert to and from signed integers only, so draw < rest * 2^32 is decided by its upper 24 bits and
-  // then by its lower 8. The difference is exact where it is positive: a multiple of the product's last bit, and no larger than it.
+  // Before AVX-512, vector conversions support only signed integers, so draw < rest * 2^32 compares the upper 24 bits, then the lower 8. A
+  // positive difference is exact, as it is a multiple of the product's ulp and no larger than the product.
 #pragma omp simd
   for (int i = 0; i < kGroup; ++i) {
     const float magnitude = std::fabs(v[i]), y = (magnitude < most ? magnitude : most) / scale * levels;
@@ -102,11 +102,11 @@ SKEWBENCH_INLINE void encode_group(int64_t count, const float* x, float most, fl
   pack_group(codes, bits, words);
 }
 
-/// `width` lanes are in use, a power of two.
+/// Pairwise sum of the first `width` lanes. `width` is a power of two.
 inline double add_neighbours(double* lanes, int64_t width) {
   for (int64_t length = width / 2; length > 0; length /= 2) {
 #pragma GCC ivdep
-    for (int64_t e = 0; e < length; ++e) lanes[e] = lanes[2 * e] + lanes[2 * e + 1];  // reads ahead of what it writes
+    for (int64_t e = 0; e < length; ++e) lanes[e] = lanes[2 * e] + lanes[2 * e + 1];  // reads stay ahead of writes
   }
   return lanes[0];
 }
@@ -133,9 +133,9 @@ double ordered_sum(int64_t count, Term term) {
   });
 }
 
-/// max |v|; infinity above all numbers and a NaN above it, which is the order of the bits without the sign.
+/// max |v| with NaN > infinity > all finite values, which is the order of the bit patterns without the sign.
 inline float largest_magnitude(int64_t count, const float* v) {
-  constexpr int kRegisters = 4, kRun = 8 * kRegisters;  // one register alone waits for itself
+  constexpr int kRegisters = 4, kRun = 8 * kRegisters;  // several registers hide the latency
   lanes::Int<8> of_lanes[kRegisters] = {};
   int64_t i = 0;
   for (; i + kRun <= count; i += kRun)

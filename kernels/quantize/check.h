@@ -1,4 +1,4 @@
-// Refusals that the operations share. For .cc files of this folder.
+// Argument checks shared by the .cc files in this folder.
 #pragma once
 
 #include "kernels/base/error.h"
@@ -6,20 +6,20 @@
 
 namespace skewbench::quantize {
 
-/// A count of coordinates; the limit is that of random numbers by element, for codecs without any too.
+/// Checks a coordinate count. The limit is the length of a random stream, even for deterministic codecs.
 inline std::string why_not_count(int64_t count) {
   if (count >= 1 && count <= Draws::kLongest) return "";
   return fmt::format("{} coordinates: there must be 1 to {}", count, Draws::kLongest);
 }
 
-/// Whether the stream has numbers for `count` elements.
+/// Checks that the random stream covers `count` elements.
 inline std::string why_not_draws(const Draws& draws, int64_t count) {
   if (draws.first < 0 || draws.first % 4 != 0) return fmt::format("random numbers from {} on: it must be a multiple of 4", draws.first);
   if (draws.first <= Draws::kLongest - count) return "";
   return fmt::format("random numbers {} to {}: a stream has {}", draws.first, draws.first + count - 1, Draws::kLongest);
 }
 
-/// What is wrong with an operation's problem, or with its random numbers where it has some; empty if nothing.
+/// Returns why an operation's problem or random stream is invalid, or "" if both are valid.
 template <class Arguments>
 std::string objection(const Arguments& a) {
   std::string reason = why_not(a.problem);
@@ -28,7 +28,7 @@ std::string objection(const Arguments& a) {
   return reason;
 }
 
-/// Refuses what objection() names; and indices that do not ascend or leave the tensor: they may have come over a wire.
+/// Throws for invalid arguments. Indices may come from the network, so it also checks that they ascend and are in range.
 template <class Arguments>
 void require_valid(const Arguments& a) {
   const std::string reason = objection(a);

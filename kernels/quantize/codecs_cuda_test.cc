@@ -1,12 +1,12 @@
-// Every CUDA version of QSGD, TernGrad, the scaled sign and images' levels against the reference, to the bit: counts around a quad, a
-// group, a block and a chunk, hostile vectors, more chunks than a block has lanes.
+// Compares every CUDA version of QSGD, TernGrad, scaled sign and image levels with the reference bit for bit: counts near quad, group,
+// block and chunk sizes, adversarial vectors, and more chunks than a block has lanes.
 #include "kernels/quantize/test_values.h"
 
 namespace skewbench::quantize {
 namespace {
 
 const Draws kDraws(1234, 3, 17, Purpose::codec, 64);
-constexpr int64_t kTensor = INT64_MAX / 32 * 32;  // a bucket for any tensor
+constexpr int64_t kTensor = INT64_MAX / 32 * 32;  // a bucket size that covers any tensor
 constexpr int64_t kCounts[] = {1, 2, 3, 31, 32, 33, 34, 35, 127, 129, 255, 257, 1024, 1025, 1027, 1030, 2047, 2048, 2049, 4097};
 
 class QsgdEncodeCuda : public CudaTest<QsgdEncode> {
@@ -24,7 +24,7 @@ TEST_P(QsgdEncodeCuda, HasTheReferencesBytes) {
       for (const Norm norm : {Norm::two, Norm::maximum}) check({count, bucket, count % 2 ? 4 : 255, norm}, "climbing", climbing(count, 1));
 }
 
-// The largest number where a lane of another length would miss it.
+// Places the maximum where a wrong lane length would miss it.
 TEST_P(QsgdEncodeCuda, TheLargestAnywhere) {
   for (const int64_t at : {255, 256, 259, 260, 640, 1790, 2047}) {
     Values x = test_arrays::normals<float>(2050, 2);
@@ -40,7 +40,7 @@ TEST_P(QsgdEncodeCuda, HostileVectors) {
   }
 }
 
-// More chunks in a bucket than a block has lanes; the last chunk decides. A scale that is none keeps the codes cheap.
+// More chunks per bucket than a block has lanes. The last chunk makes the scale NaN, which keeps encoding cheap.
 TEST_P(QsgdEncodeCuda, ABucketOfManyChunks) {
   Values x(257 * 2048 - 3);
   x.back() = INFINITY;
@@ -113,7 +113,7 @@ TEST_P(TernaryScaleCuda, HasTheReferencesBits) {
   }
 }
 
-// Far from zero, what stands behind the last coordinate would show as a deviation; and the largest is the last of all.
+// With a large mean, padding would show up as a deviation. The last coordinate is the largest.
 TEST_P(TernaryScaleCuda, FarFromZero) {
   for (const int64_t count : {2, 3, 30, 33, 2049, 2051}) {
     Values x = test_arrays::normals<float>(count, 2);
@@ -205,7 +205,7 @@ TEST_P(ScaledSignEncodeCuda, HostileVectors) {
   for (const auto& [name, x] : not_finite_values(300)) check(name, x, Values(300));
 }
 
-// More chunks than a block has lanes; the last one has a share of its own.
+// More chunks than a block has lanes. The last chunk contributes to the scale.
 TEST_P(ScaledSignEncodeCuda, ManyChunks) {
   Values x(257 * 2048 - 3);
   x.back() = 0x1p20f;
@@ -251,8 +251,7 @@ Bytes images_of(int64_t count) {
   return images;
 }
 
-// Every length up to three times sixteen, in all widths by turns, a few around a block, several blocks; the range clamps at both ends
-// or not at all.
+// All lengths up to 48 with cycling bit widths, lengths near one block, and several blocks. The range clamps at both ends or not at all.
 std::vector<ImageLevels> image_problems(Rounding rounding) {
   std::vector<ImageLevels> result;
   for (int64_t count = 1; count <= 300; count += count < 50 ? 1 : 51)
@@ -276,7 +275,7 @@ TEST_P(ImageLevelsEncodeCuda, HasTheReferencesBytes) {
       ASSERT_TRUE(same_as_reference(GetParam(), encoding(problem, kDraws, images_of(problem.count)))) << name_of_problem(problem);
 }
 
-// A draw on the threshold, at each of the sixteen bytes of a thread.
+// Puts a draw on the rounding threshold at each of a thread's sixteen bytes.
 TEST_P(ImageLevelsEncodeCuda, RoundingTurnsAtTheDraw) {
   for (const DrawAtByte& hit : kDrawsAtBytes)
     for (int64_t at = hit.element % 4; at < 16; at += 4) {

@@ -1,4 +1,4 @@
-// What every operation means, in plain loops; the sums in the order that bits.h states.
+// Reference implementations of all codec operations. Sums follow the order specified in bits.h.
 #include <algorithm>
 #include <bit>
 #include <cmath>
@@ -164,7 +164,7 @@ void run_ref(const ImageLevelsToFloats& a) {
   decode(a);
 }
 
-// The k largest of key(0) .. key(count - 1); of equal ones the first.
+// Selects the k largest of key(0) .. key(count - 1). Ties go to the lowest index.
 template <class Key>
 static void select(const Sparse& problem, Key key, int32_t* indices) {
   std::vector<int32_t> order(static_cast<std::size_t>(problem.count));

@@ -1,4 +1,4 @@
-// There are 256 bytes and at most 256 levels, so both directions look up a table that the formulas fill first.
+// Encoding and decoding use lookup tables, since there are only 256 byte values and at most 256 levels.
 #include <array>
 
 #include "kernels/quantize/bits_host.h"

@@ -1,4 +1,4 @@
-// Levels of images: by hand, all bytes within the bound, unbiasedness, exactness of 8 bits, and the host against the reference.
+// Tests image quantisation: hand-computed values, error bounds, unbiasedness, exactness at 8 bits, and host against reference.
 #include "kernels/quantize/test_values.h"
 
 namespace skewbench::quantize {

@@ -1,5 +1,5 @@
-// A bucket at a time: its norm, then groups of 32 coordinates, whose random numbers, levels and bit planes are computed side by
-// side in vector registers.
+// QSGD on the CPU. Computes each bucket's norm, then encodes groups of 32 coordinates with vectorised random numbers, levels and bit
+// planes.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
 #include "kernels/quantize/qsgd.h"
@@ -34,7 +34,7 @@ void run_host(const QsgdEncode& a) {
       continue;
     }
     for (int64_t i = begin; i < end; i += kGroup) {
-      for (const int half : {0, kGroup / 2})  // of the next bucket, whose norm would wait for memory
+      for (const int half : {0, kGroup / 2})  // prefetch the next bucket for its norm
         __builtin_prefetch(x + std::min(i + half + (end - begin), problem.count - 1));
       encode_group(end - i, x + i, scale, scale, static_cast<float>(problem.levels), draws, i, bits, codes + i / kGroup * bits);
     }

@@ -1,5 +1,5 @@
-// QSGD: messages by hand, bound, unbiasedness and variance of the paper, hostile vectors, and the host's bytes against the
-// reference's.
+// Tests QSGD: hand-computed messages, the error bound, the paper's unbiasedness and variance, adversarial vectors, and host against
+// reference.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/test_values.h"
 
@@ -21,7 +21,7 @@ std::vector<float> round_trip(By by, const Qsgd& problem, const Values& x, const
 using QsgdVersions = HostTest;
 INSTANTIATE_TEST_SUITE_P(Versions, QsgdVersions, kBoth, name_of);
 
-// Coordinates that lie on levels: no random number matters.
+// The coordinates are exactly on levels, so the random numbers do not matter.
 TEST_P(QsgdVersions, MessageByHand) {
   Values x(33);
   x[0] = 2, x[1] = -1, x[31] = -0.5f, x[32] = 4;
@@ -54,7 +54,7 @@ TEST_P(QsgdVersions, ErrorIsBelowALevel) {
       for (const auto& [name, x] : finite_values(700)) {
         const Qsgd problem{700, 256, levels, norm};
         const Message message = encoded(GetParam(), problem, x);
-        if (message[0] == 0x7FC00000) continue;  // the largest numbers' 2-norm is infinite
+        if (message[0] == 0x7FC00000) continue;  // the 2-norm overflows for the largest floats
         const auto out = decoded_by(GetParam(), problem, message);
         for (std::size_t i = 0; i < x.size(); ++i) {
           const double scale = std::bit_cast<float>(message[i / 256]);
@@ -108,7 +108,7 @@ TEST_P(QsgdVersions, RoundingIsUnbiased) {
     }
 }
 
-// Section 3.1: E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2, over 400 draws; and at one level it is nearly reached.
+// Section 3.1: E ||Q(v) - v||^2 <= min(n / s^2, sqrt(n) / s) ||v||^2, over 400 draws. The bound is nearly tight for one level.
 TEST_P(QsgdVersions, VarianceIsBelowThePapersBound) {
   constexpr int64_t kCount = 128;
   const Values x = test_arrays::normals<float>(kCount, 5);
@@ -133,7 +133,7 @@ TEST_P(QsgdVersions, DrawsBelongToCoordinates) {
   EXPECT_EQ(of(kDraws, 256), of(kDraws, 256));
   EXPECT_NE(of(kDraws, 256), of(Draws(1234, 4, 17, Purpose::codec), 256));
   EXPECT_NE(of(kDraws, 256), of(Draws(1234, 3, 18, Purpose::codec), 256));
-  // The second half as a tensor of its own, whose numbers begin at its offset.
+  // Encode the second half as a separate tensor whose random numbers start at its offset.
   const Message whole = of(kDraws, 128);
   const Message half =
       encoded(GetParam(), {128, 128, 1, Norm::two}, Values(x.begin() + 128, x.end()), Draws(1234, 3, 17, Purpose::codec, 128));
@@ -162,7 +162,7 @@ TEST(Qsgd, HostHasTheReferencesBytes) {
       }
 }
 
-// The order shows: terms whose rounded sum differs from that of a plain loop.
+// Uses terms whose rounded sum depends on the summation order.
 TEST(OrderedSum, HostFollowsTheRule) {
   for (const int64_t count : {1, 2, 3, 255, 256, 257, 2047, 2048, 2049, 12289}) {
     const Values x = test_arrays::normals<float>(count, 8);

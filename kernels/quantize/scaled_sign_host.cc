@@ -1,4 +1,4 @@
-// Two passes: a chunk's magnitudes are added up and its signs packed while it is in the first-level cache; then what is kept.
+// Two passes. The first sums a chunk's magnitudes and packs its signs while it is in L1. The second computes the residual.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
 #include "kernels/quantize/scaled_sign.h"
@@ -6,7 +6,7 @@
 namespace skewbench::quantize {
 namespace {
 
-// Sum of the magnitudes of p [count], and its signs.
+// Packs the signs of p [count] and returns the sum of its magnitudes.
 template <class Coordinate>
 double chunk(int64_t count, Coordinate p, uint32_t* signs) {
   int64_t i = 0;
@@ -21,7 +21,7 @@ double chunk(int64_t count, Coordinate p, uint32_t* signs) {
   return lane_sum(count, [=](int64_t e) { return double(std::fabs(p(e))); });
 }
 
-// p(i) for all i: the scale as it stands in the message, and the signs.
+// Writes the scale and signs of p(0) .. p(count - 1) to the message.
 template <class Coordinate>
 void encode(int64_t count, Coordinate p, uint32_t* message) {
   const double sum = lane_sum(ceil_div(count, kChunk), [=](int64_t c) {

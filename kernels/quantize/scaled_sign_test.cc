@@ -1,5 +1,5 @@
-// Scaled sign: messages by hand, the contraction's closed form, sent + kept = given, hostile vectors, and the host's bytes
-// against the reference's.
+// Tests scaled sign: hand-computed messages, the contraction formula, sent + residual = input, adversarial vectors, and host against
+// reference.
 #include "kernels/quantize/test_values.h"
 
 namespace skewbench::quantize {
@@ -42,7 +42,7 @@ TEST(ScaledSign, SizeOfAMessage) {
   EXPECT_EQ(ScaledSign{33}.message_words(), 3);
 }
 
-// With these scales and values, what is kept is rounded; the bound is half a unit in its last place.
+// With these values the residual is rounded, by at most half an ulp.
 TEST_P(ScaledSignVersions, SentPlusKeptIsWhatWasGiven) {
   for (const auto& [name, x] : finite_values(777)) {
     const Values memory = test_arrays::normals<float>(777, 3);
@@ -54,7 +54,7 @@ TEST_P(ScaledSignVersions, SentPlusKeptIsWhatWasGiven) {
           << name << ", coordinate " << i;
     }
   }
-  // Small integers with a power of two as their mean: nothing is rounded, over many steps.
+  // Small integers whose mean is a power of two stay exact over many steps.
   Values memory(64), given(64), sent(64);
   for (uint32_t step = 0; step < 20; ++step) {
     Values x(64);

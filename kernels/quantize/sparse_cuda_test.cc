@@ -1,5 +1,5 @@
-// Every CUDA version that chooses coordinates, takes them out or puts them back, against the reference, to the bit: counts around a quad, a
-// word, a row, a chunk and a histogram's block; k of one, few, most and all; ties, hostile vectors, more chunks than a block has threads.
+// Compares every CUDA version of selection, gather and scatter with the reference bit for bit. Covers counts near quad, word, row, chunk
+// and histogram block sizes, k from 1 to n, ties, adversarial vectors, and more chunks than a block has threads.
 #include "kernels/quantize/test_values.h"
 
 namespace skewbench::quantize {
@@ -34,21 +34,21 @@ TEST_P(TopKCuda, Ties) {
   }
 }
 
-// Magnitudes that differ by one in their bits, so that any of them is next to the threshold.
+// Magnitudes one ulp apart, so that every threshold has immediate neighbours.
 TEST_P(TopKCuda, NeighbouringMagnitudes) {
   Values x(2102);
   for (std::size_t i = 0; i < x.size(); ++i) x[i] = std::bit_cast<float>(static_cast<uint32_t>(0x3F8007FE + i * 11 % 7));
   for (const int64_t k : {1, 300, 301, 302, 901, 1202, 1801, 1802, 1803}) check(x, k, "neighbouring magnitudes");
 }
 
-// Every digit of the middle eleven bits once, so that with k the thread changes in which a digit is found.
+// Each value of the middle eleven-bit digit occurs once, so k determines which thread finds the digit.
 TEST_P(TopKCuda, ADigitInEveryThread) {
   Values x(2048);
   for (std::size_t i = 0; i < x.size(); ++i) x[i] = std::bit_cast<float>(0x3F800000u + (static_cast<uint32_t>(i * 1237 % 2048) << 10));
   for (int64_t thread = 0; thread < 256; thread += 9) check(x, 8 * thread + 3, "a digit in every thread");
 }
 
-// The last number, in every place of a quad and of a thread's two, is the largest, and nothing behind it is looked at.
+// The last value is the largest, at every position within a thread's two quads. Nothing past it may be read.
 TEST_P(TopKCuda, TheLastIsTheLargest) {
   for (int64_t count = 2497; count <= 2505; ++count) {
     Values x = test_arrays::normals<float>(count, 4);
@@ -62,7 +62,7 @@ TEST_P(TopKCuda, HostileVectors) {
   for (const auto& [name, x] : not_finite_values(300)) check(x, 2, name);
 }
 
-// More than a block of 16384 keys for a histogram.
+// More keys than one histogram block (16384).
 TEST_P(TopKCuda, SeveralHistograms) { check(test_arrays::normals<float>(16384 * 2 + 5, 3), 5000, "normals"); }
 
 // More chunks than a block has threads, all with larger and equal keys.
@@ -128,10 +128,10 @@ TEST_P(SignificantCuda, HostileVectors) {
   }
 }
 
-// The quotient of two neighbouring floats is 1 as a float.
+// The ratio of adjacent floats would round to 1 in float.
 TEST_P(SignificantCuda, TheNextFloatIsMore) { check({1.7f, std::nextafter(1.7f, 2.0f)}, {1.7f, 1.7f}, 1, "neighbours"); }
 
-// Sums of 256 chunks and a zero before them, one more than a block has threads; each chunk has its own.
+// The 256 chunk counts plus the leading zero exceed the block size by one. The counts vary between chunks.
 TEST_P(SignificantCuda, ManyChunks) {
   Values v(256 * 8192), w(v.size(), 1.0f);
   for (std::size_t chunk = 0; chunk < 256; ++chunk)
@@ -139,7 +139,7 @@ TEST_P(SignificantCuda, ManyChunks) {
   check(v, w, 1, "up to 26 of 8192");
 }
 
-// k of 3 k coordinates, or of k: always the last one.
+// Selects k out of 3 k or k coordinates, always including the last.
 struct Case {
   Sparse problem;
   Indices indices;
@@ -173,7 +173,7 @@ TEST_P(GatherCuda, HasTheReferencesBits) {
     }
 }
 
-// A signalling NaN, which a product would make a quiet one.
+// Multiplication would turn a signalling NaN into a quiet one.
 TEST_P(GatherCuda, FactorOneMovesBits) {
   const Values x{std::bit_cast<float>(0xFF800005u), FLT_TRUE_MIN};
   const Arrays gathered =

@@ -1,5 +1,5 @@
-// To choose the k largest keys, one pass over all takes those out that can be among them: a sample says how large these are about. The
-// k-th largest is then sought among few. Values are moved by loops with nothing in their way, since indices are checked before.
+// Top-k selection estimates a threshold from a sample, collects the candidates above it in one pass, and selects among those. Indices are
+// validated up front, so the loops that move values need no checks.
 #include <functional>
 #include <limits>
 #include <vector>
@@ -28,13 +28,13 @@ struct Candidate {
   int32_t index;
 };
 
-// A key that the k-th largest hardly ever falls below, and not many more than k reach.
+// Estimates a lower bound on the k-th largest key that rarely fails and admits few extra candidates.
 uint32_t likely_floor(const Keys& keys, int64_t k) {
   const int64_t step = std::max<int64_t>(16, keys.count / 4096) | 1;  // odd, since rows of weights have even lengths
   std::vector<uint32_t> sample;
   for (int64_t i = 0; i < keys.count; i += step) sample.push_back(keys[i]);
   const double expected = double(k) / double(step);
-  const auto rank = static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);  // three standard deviations more than are expected
+  const auto rank = static_cast<int64_t>(expected + 3 * std::sqrt(expected) + 3);  // margin of three standard deviations
   if (rank >= std::ssize(sample)) return 0;
   std::nth_element(sample.begin(), sample.begin() + rank, sample.end(), std::greater());
   return sample[static_cast<std::size_t>(rank)];
@@ -62,17 +62,17 @@ std::vector<Candidate> candidates_from(uint32_t floor, const Keys& keys, int64_t
   return found;
 }
 
-// indices [k], ascending, of the k largest keys; of equal keys the lowest index wins. Key i is word i of `words` [count], of four bytes
-// each, without the bits that `mask` lacks.
+// Writes the ascending indices [k] of the k largest keys. Ties go to the lowest index. Key i is the i-th 32-bit word of `words` [count],
+// ANDed with `mask`.
 void select(const void* words, uint32_t mask, int64_t count, int64_t k, int32_t* indices) {
   const Keys keys{words, mask, count};
   std::vector<Candidate> candidates = candidates_from(likely_floor(keys, k), keys, k);
-  if (std::ssize(candidates) < k) candidates = candidates_from(0, keys, k);  // the sample misled
+  if (std::ssize(candidates) < k) candidates = candidates_from(0, keys, k);  // the estimate was too high
   std::vector<uint32_t> order(candidates.size());
   std::transform(candidates.begin(), candidates.end(), order.begin(), [](const Candidate& c) { return c.key; });
   std::nth_element(order.begin(), order.begin() + k - 1, order.end(), std::greater());
   const uint32_t threshold = order[static_cast<std::size_t>(k - 1)];
-  int64_t equal = std::count(order.begin(), order.begin() + k, threshold);  // how many of the keys equal to it belong to the k largest
+  int64_t equal = std::count(order.begin(), order.begin() + k, threshold);  // selected keys equal to the threshold
   for (const auto& [key, index] : candidates)
     if (key > threshold || (key == threshold && equal-- > 0)) *indices++ = index;
 }
@@ -103,12 +103,12 @@ template <>
 void run_host(const RandomK& a) {
   require_valid(a);
   const auto [problem, draws, indices] = a;
-  std::vector<uint32_t> numbers(static_cast<std::size_t>(round_up(problem.count, kGroup)));  // those behind the last are not looked at
+  std::vector<uint32_t> numbers(static_cast<std::size_t>(round_up(problem.count, kGroup)));  // the padding is ignored
   for (int64_t begin = 0; begin < problem.count; begin += kGroup) draw_group(draws, begin, numbers.data() + begin);
   select(numbers.data(), ~0u, problem.count, problem.k, indices);
 }
 
-// No branch depends on the data: each index is stored, and the next one over it unless it is significant.
+// Branch-free: every index is stored, and the next one overwrites it unless it is significant.
 template <class T>
 static void significant(const Significant<T>& a) {
   require_valid(a);

@@ -1,5 +1,4 @@
-// A few coordinates: choosing them by hand, with ties, by chance and by their significance; taking them out and putting them back exactly;
-// indices from a wire; and the host against the reference.
+// Tests top-k, random-k and significance selection, exact gather and scatter, validation of received indices, and host against reference.
 #include <numeric>
 
 #include "kernels/quantize/test_values.h"
@@ -33,7 +32,7 @@ TEST_P(TopKVersions, WhatIsNotFiniteComesFirst) {
   EXPECT_EQ(top(GetParam(), Values{FLT_TRUE_MIN, 0, -2 * FLT_TRUE_MIN}, 2), (Indices{0, 2})) << "denormals are numbers";
 }
 
-// What is left of a tensor is at most 1 - k / n of it, and all of it where everything is equal.
+// The residual is at most 1 - k / n of the tensor, with equality if all magnitudes are equal.
 TEST_P(TopKVersions, Contracts) {
   const Values x = test_arrays::normals<float>(1000, 1);
   for (const int64_t k : {1, 100, 999}) {
@@ -49,7 +48,7 @@ TEST(TopK, HostHasTheReferencesIndices) {
   for (const int64_t count : {1, 2, 31, 257, 2048, 5000}) {
     auto cases = all_values(count);
     cases.push_back({"seven values", test_arrays::small_integers<float>(count, 3, 2)});
-    Values sampled = test_arrays::normals<float>(count, 4);  // large where the host looks first, which then expects too much
+    Values sampled = test_arrays::normals<float>(count, 4);  // large at the sampled indices, to mislead the estimate
     for (std::size_t i = 0; i < sampled.size(); i += 17) sampled[i] += 100;
     cases.push_back({"large in every 17th place", std::move(sampled)});
     for (const auto& [name, x] : cases)
@@ -86,7 +85,7 @@ TEST_P(RandomKVersions, TheKeyDecides) {
   EXPECT_NE(one, drawn(GetParam(), 500, 50, Draws(5, 0, 9, Purpose::codec, 500)));
 }
 
-// 20000 draws of 3 from 7: every coordinate in 3/7 of them, every pair in 1/7, within 4.5 standard deviations.
+// In 20000 draws of 3 from 7, each coordinate has frequency 3/7 and each pair 1/7, within 4.5 standard deviations.
 TEST_P(RandomKVersions, CoordinatesAndPairsAreEquallyLikely) {
   constexpr uint32_t kSteps = 20000;
   int together[7][7] = {};
@@ -131,7 +130,7 @@ void significant_by_hand(By by) {
 TEST_P(SignificantVersions, ByHandInFloat) { significant_by_hand<float>(GetParam()); }
 TEST_P(SignificantVersions, ByHandInDouble) { significant_by_hand<double>(GetParam()); }
 
-// The quotient of two neighbouring floats is 1 as a float; the rule is that of the numbers themselves.
+// The ratio of adjacent floats would round to 1 in float. The comparison must use the exact values.
 TEST_P(SignificantVersions, TheNextFloatIsMore) {
   const float w = 1.7f, above = std::nextafter(w, 2.0f);
   EXPECT_EQ(significant(GetParam(), Values{w, above}, Values{w, w}, 1), (Indices{1}));
@@ -180,7 +179,7 @@ TEST_P(SparseVersions, ByHand) {
   EXPECT_TRUE(same_floats(scattered({1, 3, 6}, {1, 0, 3, 0, 0, 6}), Values{2, 0, 6, 0, 0, 12}));
 }
 
-// Sent and kept are the given numbers, NaN payloads and signs of zeros included: at each index one of them has the bits.
+// Each input's bits, including NaN payloads and signed zeros, end up in either the message or the residual.
 TEST_P(SparseVersions, SentPlusKeptIsWhatWasGiven) {
   for (const auto& [name, given] : all_values(100)) {
     Values kept = given, sent(34), out(100);

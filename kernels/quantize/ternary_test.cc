@@ -1,4 +1,4 @@
-// TernGrad: messages and scales by hand, unbiasedness, clipping, hostile vectors, and the host's bytes against the reference's.
+// Tests TernGrad: hand-computed messages and scales, unbiasedness, clipping, adversarial vectors, and host against reference.
 #include "kernels/quantize/test_values.h"
 
 namespace skewbench::quantize {
@@ -12,7 +12,7 @@ Message encoded(By by, const Ternary& problem, const Values& x, float limit, flo
   return called(by, encoding(problem, draws, x, limit, scale)).written<uint32_t>();
 }
 
-// With this worker's scale alone.
+// Encodes with the worker's own scale.
 Message encoded(By by, const Ternary& problem, const Values& x) {
   const float scale = scale_by(by, problem, x);
   return encoded(by, problem, x, scale, scale);
@@ -52,7 +52,7 @@ TEST_P(TernaryVersions, ScaleByHand) {
   EXPECT_EQ(scale_by(GetParam(), {5000, 2.5f}, equal), 0.0f);
 }
 
-// A mean ten thousand times the deviation, and a first coordinate far off: the variance of two passes in long double.
+// The mean is 10^4 standard deviations and the first coordinate is an outlier. Compares with a two-pass variance in long double.
 TEST_P(TernaryVersions, VarianceSurvivesALargeMean) {
   for (const float first : {0.0f, 1e6f}) {
     Values x = test_arrays::normals<float>(5000, 3);
@@ -83,7 +83,7 @@ TEST_P(TernaryVersions, EveryNumberIsZeroOrTheScale) {
     for (const auto& [name, x] : finite_values(333)) {
       const Ternary problem{333, clip};
       const float scale = scale_by(GetParam(), problem, x);
-      if (std::isnan(scale)) continue;  // 2.5 deviations of the largest numbers overflow
+      if (std::isnan(scale)) continue;  // 2.5 standard deviations overflow for the largest floats
       const auto out = decoded(333, encoded(GetParam(), problem, x));
       for (std::size_t i = 0; i < x.size(); ++i) {
         ASSERT_TRUE(out[i] == 0 || (std::fabs(out[i]) == scale && std::signbit(out[i]) == std::signbit(x[i])))

@@ -1,5 +1,4 @@
-// Vectors that codecs have trouble with, and how a test calls an operation: the same way whether the reference, the host or a CUDA version
-// carries it out. Included by tests only.
+// Test helpers for codecs: adversarial vectors, and a uniform way to call the reference, host and CUDA versions.
 #pragma once
 
 #include <cfloat>
@@ -27,7 +26,7 @@ struct NamedValues {
   Values values;
 };
 
-/// Normals of small and of ordinary size, zeros of both signs, denormals, one outlier, the largest numbers.
+/// Small and ordinary normals, signed zeros, denormals, one outlier, and the largest floats.
 inline std::vector<NamedValues> finite_values(int64_t count) {
   const auto map = [&](auto of) {
     Values values = test_arrays::normals<float>(count, 11);
@@ -45,7 +44,7 @@ inline std::vector<NamedValues> finite_values(int64_t count) {
   };
 }
 
-/// Normals with one number that is not finite: at the start, in the middle, at the end.
+/// Normals with one non-finite value at the start, in the middle or at the end.
 inline std::vector<NamedValues> not_finite_values(int64_t count) {
   std::vector<NamedValues> result;
   const auto put = [&](const char* name, int64_t at, float value) {
@@ -73,7 +72,7 @@ inline ::testing::AssertionResult same_words(std::span<const uint32_t> got, std:
   return ::testing::AssertionSuccess();
 }
 
-/// The bits of every number; any NaN for a NaN, since devices differ in the one they compute.
+/// Compares bitwise, but treats all NaNs as equal, since devices generate different NaN patterns.
 inline ::testing::AssertionResult same_floats(std::span<const float> got, std::span<const float> want) {
   if (got.size() != want.size()) return ::testing::AssertionFailure() << got.size() << " numbers instead of " << want.size();
   for (std::size_t i = 0; i < want.size(); ++i)
@@ -82,9 +81,8 @@ inline ::testing::AssertionResult same_floats(std::span<const float> got, std::s
   return ::testing::AssertionSuccess();
 }
 
-/// Numbers in [0, 1) that are rounded up by their draw with nothing to spare, or not at all with nothing missing: of the elements whose
-/// draw is below 2^24, so that draw / 2^32 is a float, by turns (draw + 1) / 2^32 and draw / 2^32. The others are 0, and every
-/// 32nd is 1. As levels of a scale of 1, the first become 1 and the second 0.
+/// Values on either side of the stochastic rounding threshold. Elements whose draw is below 2^24, so that draw / 2^32 is an exact float,
+/// alternate between (draw + 1) / 2^32 and draw / 2^32. At scale 1 these round to 1 and 0. Every 32nd element is 1, and the rest are 0.
 inline Values at_their_draws(int64_t count, const Draws& draws) {
   Values values(static_cast<std::size_t>(count));
   bool up = false;
@@ -96,8 +94,8 @@ inline Values at_their_draws(int64_t count, const Draws& draws) {
   return values;
 }
 
-/// A draw of the stream Draws(3, 1, step) that lies on the threshold of a byte, found by search: with one bit on [0, range], `byte` is
-/// rounded up where draw < ceil(byte * 2^32 / range), and the draw of `element` is that threshold, or one less.
+/// A draw of Draws(3, 1, step) on a byte's rounding threshold, found by search. With one bit on [0, range], `byte` rounds up if draw <
+/// ceil(byte * 2^32 / range). The draw of `element` equals that threshold or is one less.
 struct DrawAtByte {
   uint32_t step;
   int64_t element;
@@ -107,17 +105,17 @@ struct DrawAtByte {
   uint32_t threshold() const {
     return static_cast<uint32_t>(((static_cast<uint64_t>(byte) << 32) + static_cast<uint64_t>(range) - 1) / static_cast<uint64_t>(range));
   }
-  /// The stream in which that draw is element `at`, at % 4 == element % 4.
+  /// Shifts the stream so that this draw is element `at`. Requires at % 4 == element % 4.
   Draws moved_to(int64_t at) const { return Draws(3, 1, step, Purpose::codec, element - at); }
 };
 inline constexpr DrawAtByte kDrawsAtBytes[] = {
-    // elements of all four remainders, up and not
+    // all four element residues mod 4, rounded up and down
     {242, 1541, 253, 104, false}, {549, 1030, 155, 9, false}, {136, 2231, 169, 40, false}, {139, 3192, 247, 229, false},
     {64, 108, 239, 125, true},    {79, 3349, 241, 38, true},  {54, 3094, 241, 218, true},  {51, 1647, 196, 125, true},
 };
 
-/// Small normals in which a number that is missed, or taken from behind, changes every norm: what begins a group is larger than all
-/// before it, and so is the last of all.
+/// Small normals for which a skipped or extra element changes every norm. The first element of each group, and the very last element,
+/// exceed all earlier ones.
 inline Values climbing(int64_t count, uint32_t stream) {
   Values values = test_arrays::normals<float>(count, stream);
   for (std::size_t i = 0; i < values.size(); ++i)
@@ -125,20 +123,20 @@ inline Values climbing(int64_t count, uint32_t stream) {
   return values;
 }
 
-/// How many standard deviations of the mean lie between the mean of the draws and `expected`; `variance` is that of a draw.
+/// Distance between the sample mean and `expected`, in standard errors. `variance` is that of one draw.
 inline double z_score(std::span<const float> draws, double expected, double variance) {
   double sum = 0;
   for (const float draw : draws) sum += double(draw) - expected;
   return sum / std::sqrt(variance * double(draws.size()));
 }
 
-/// The arrays of one call. Outputs start as poison between guards. On a device, what starts with values ends where its memory ends: run on
-/// the CPU, a read behind it is an error at once.
+/// The arrays of one call. Outputs start as poison between guards. On a device, initialised arrays end exactly at the end of their
+/// allocation, so cuda_on_cpu detects any read past the end.
 class Arrays {
  public:
   explicit Arrays(Memory memory) : memory_(memory) {}
 
-  /// `shift` elements lie in front.
+  /// Adds an input, offset by `shift` elements.
   template <class Container, class T = typename Container::value_type>
   const T* in(const Container& values, int64_t shift = 0) {
     return add<T>(values.data(), std::ssize(values), shift, false);
@@ -161,7 +159,7 @@ class Arrays {
     return result;
   }
 
-  /// Inputs and guards are as they were.
+  /// Checks that inputs and guards are unchanged.
   ::testing::AssertionResult finish() {
     for (const Array& array : inputs_)
       if (content(array) != array.content) return ::testing::AssertionFailure() << "an input was written";
@@ -177,7 +175,7 @@ class Arrays {
     return ::testing::AssertionSuccess();
   }
 
-  /// The same outputs bit for bit; or floats with any NaN for a NaN, since devices differ in the one they compute.
+  /// Compares the outputs bitwise. With `any_nan`, all float NaNs are equal, since devices generate different NaN patterns.
   ::testing::AssertionResult same(const Arrays& want, bool any_nan) const {
     for (std::size_t i = 0; i < outputs_.size(); ++i) {
       const bool are_words = outputs_[i].bytes % 4 == 0;
@@ -194,7 +192,7 @@ class Arrays {
   struct Array {
     Block block;
     int64_t begin, bytes;
-    std::vector<std::byte> content;  // before the call, then of outputs after it
+    std::vector<std::byte> content;  // initial bytes; for outputs, the result after finish()
   };
   template <class T>
   T* add(const T* values, int64_t size, int64_t shift, bool is_output) {
@@ -220,11 +218,11 @@ class Arrays {
   std::vector<Array> inputs_, outputs_;
 };
 
-/// Who carries an operation out; on a device it is a version of the table.
+/// Selects a CPU implementation. CUDA tests pass a version from the table instead.
 enum class By { reference, host };
 inline constexpr By kReference = By::reference, kHost = By::host;
 
-using HostTest = testing::TestWithParam<By>;  ///< what reference and host must both pass
+using HostTest = testing::TestWithParam<By>;  ///< runs on both the reference and the host version
 inline const auto kBoth = testing::Values(kReference, kHost);
 inline constexpr auto name_of = [](const auto& info) { return info.param == kReference ? "reference" : "host"; };
 
@@ -244,11 +242,11 @@ void run(const device::Version<Arguments>& version, const Arguments& arguments) 
 inline Memory memory_of(By) { return {}; }
 template <class Arguments>
 Memory memory_of(const device::Version<Arguments>&) {
-  static device::Queue& queue = *new device::Queue;  // never ended: the device may be gone before static objects are
+  static device::Queue& queue = *new device::Queue;  // leaked: the device may shut down before static destructors run
   return Memory(queue);
 }
 
-/// The arrays after the call of what make(arrays) gives.
+/// Runs the operation with the arguments make(arrays) and returns the arrays.
 template <class Who, class Make>
 Arrays called(const Who& who, Make make) {
   Arrays arrays(memory_of(who));
@@ -262,12 +260,12 @@ template <class Who, class Make>
   return called(who, make).same(called(kReference, make), any_nan);
 }
 
-/// A test of every CUDA version of an operation, where there is a device.
+/// Fixture that runs on every CUDA version of an operation. Skips without a device.
 template <class Arguments>
 class CudaTest : public testing::TestWithParam<device::Version<Arguments>> {
  protected:
   void SetUp() override { NEEDS_DEVICE(); }
-  /// For problems that some versions refuse; those that take all are checked on all.
+  /// Compares with the reference unless the version rejects the problem.
   template <class Make>
   void expect_reference_if_taken(Make make) {
     try {
@@ -279,7 +277,7 @@ class CudaTest : public testing::TestWithParam<device::Version<Arguments>> {
 #define INSTANTIATE_VERSIONS(suite, ...) \
   INSTANTIATE_TEST_SUITE_P(Versions, suite, testing::ValuesIn(versions<__VA_ARGS__>()), test_arrays::version_name)
 
-/// What version `number` says to a problem that it does not take.
+/// Returns the error with which version `number` rejects the problem.
 template <class Arguments>
 std::string refused(std::size_t number, const Arguments& arguments) {
   const auto all = versions<Arguments>();
@@ -287,7 +285,7 @@ std::string refused(std::size_t number, const Arguments& arguments) {
 }
 inline bool is_unaligned(const std::string& refusal) { return refusal.find("is not a multiple of 16") != std::string::npos; }
 
-// The calls: what same_as_reference() and called() take.
+// Argument builders for same_as_reference() and called().
 
 inline auto encoding(const Qsgd& problem, const Draws& draws, const Values& x) {
   return [=](Arrays& at) { return QsgdEncode{problem, draws, at.in(x), at.out<uint32_t>(problem.message_words())}; };
@@ -300,14 +298,14 @@ inline auto encoding(const Ternary& problem, const Draws& draws, const Values& x
     return TernaryEncode{problem, draws, at.in(x), at.in(Values{limit}), at.in(Values{scale}), at.out<uint32_t>(problem.message_words())};
   };
 }
-/// An empty memory: without error feedback. Output 0 is the message, 1 the memory.
+/// An empty `memory` disables error feedback. Output 0 is the message and output 1 is the memory.
 inline auto encoding(const ScaledSign& problem, const Values& x, const Values& memory, int64_t shift = 0) {
   return [=](Arrays& at) {
     uint32_t* const message = at.out<uint32_t>(problem.message_words());
     return ScaledSignEncode{problem, at.in(x, shift), memory.empty() ? nullptr : at.in_out(memory, shift), message};
   };
 }
-/// Of QSGD and the scaled sign; added to `start` unless that is empty.
+/// Decodes QSGD or scaled sign. Adds the result to `start` unless that is empty.
 template <class Decode, class Problem = decltype(Decode::problem)>
 auto decoding(const Problem& problem, const Message& message, const Values& start = {}) {
   return [=](Arrays& at) {

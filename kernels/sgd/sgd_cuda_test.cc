@@ -1,5 +1,5 @@
-// Every CUDA version against the reference, to the bit: tensors around a quad, an alignment unit and a chunk, every option, gaps
-// that must neither count nor, but in the result, be touched.
+// Compares every CUDA version with the reference bit for bit, for all options and tensor sizes near quad, alignment and chunk boundaries.
+// Gaps must not affect the result, and only those of the output may be written.
 #include "kernels/sgd/device_layout.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -20,7 +20,7 @@ Layout layout_of(std::vector<int64_t> lengths, std::vector<int64_t> statistics) 
   double multiplier = 1;
   for (const int64_t length : lengths) {
     layout.add(fmt::format("tensor{}", layout.tensors().size()), TensorKind::weight, 1, length, multiplier, 2 - multiplier);
-    multiplier += 0.17;  // every neighbour has other factors
+    multiplier += 0.17;  // adjacent tensors get different factors
   }
   for (const int64_t length : statistics)
     layout.add(fmt::format("statistic{}", layout.tensors().size()), TensorKind::running_statistic, 1, length);
@@ -47,7 +47,7 @@ Inputs draw(const Layout& layout) {
     for (; next < end; ++next) {
       in.x[static_cast<std::size_t>(next)] = in.gradient[static_cast<std::size_t>(next)] = std::nanf("");
       in.momentum[static_cast<std::size_t>(next)] = in.second[static_cast<std::size_t>(next)] =
-          7;  // and not what a step with a NaN makes of it
+          7;  // differs from the result of a step on NaN
     }
   };
   for (const Tensor& tensor : layout.tensors()) {

@@ -1,4 +1,4 @@
-// One loop per kind of step, so that every loop is free of branches and vectorised; memory sees each array once.
+// Optimiser step on the CPU. Each kind of step has its own branch-free, vectorised loop that passes over each array once.
 #include <algorithm>
 #include <cmath>
 
@@ -8,7 +8,7 @@
 namespace skewbench::sgd {
 namespace {
 
-// x and out may be the same array (never shifted against each other), which simd allows and __restrict would not.
+// x and out may be identical but never partially overlap. `omp simd` allows that, unlike __restrict.
 template <class T>
 void plain(int64_t count, T rate, T decay, const T* x, const T* gradient, T* out) {
 #pragma omp simd

@@ -1,4 +1,4 @@
-// SGD: hand-computed steps, what is not touched, reference and host equal to the bit.
+// Tests the optimiser: hand-computed steps, untouched buffers, and bitwise agreement of host and reference.
 #include "kernels/sgd/sgd.h"
 
 #include <gtest/gtest.h>
@@ -74,8 +74,8 @@ One adam_one(Version<double> step, const Options& options, One at, double gradie
 TEST_P(Sgd, AdamByHand) {
   Options options{.lr = 0.5, .momentum = 0.5, .weight_decay = 0.25, .second_momentum = 0.75, .epsilon = 4};
   options.correct_moments(0);
-  // g = 2 + 0.25 * 4 = 3; m' = 0.5 * 2 + 0.5 * 3 = 2.5, over 1 - 0.5: 5; v' = 0.75 * 9 + 0.25 * 9 = 9, over 1 - 0.75: 36; 4 - 0.5 * 5 / (6
-  // + 4)
+  // g = 2 + 0.25 * 4 = 3. m' = 0.5 * 2 + 0.5 * 3 = 2.5, corrected by 1 - 0.5 to 5. v' = 0.75 * 9 + 0.25 * 9 = 9, corrected by 1 - 0.75 to
+  // 36. x = 4 - 0.5 * 5 / (6 + 4).
   const One one = adam_one(GetParam(), options, {4, 2, 9}, 2);
   EXPECT_EQ(one.x, 3.75);
   EXPECT_EQ(one.momentum, 2.5);
@@ -84,7 +84,7 @@ TEST_P(Sgd, AdamByHand) {
   EXPECT_EQ(adam_one(GetParam(), options, {4, 2, 9}, 2).x, 3.6);
 }
 
-// m' over its correction is g and v' over its own g^2, at every step.
+// After bias correction, m' = g and v' = g^2 at every step.
 TEST_P(Sgd, AdamOnAConstantGradientMovesByTheRate) {
   Options options{.lr = 0.125};
   One one{3, 0, 0};

@@ -1,5 +1,5 @@
-// Every CUDA version against the reference: rows shorter and longer than a warp, exact cases, ties, NaN, infinities, labels that
-// are none, gradients in place of the logits.
+// Compares every CUDA version with the reference: rows shorter and longer than a warp, exact cases, ties, NaN, infinities, invalid labels,
+// and in-place gradients.
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 #include <bit>
@@ -25,8 +25,8 @@ struct Shape {
   int64_t n, classes;
 };
 
-// Rows around a warp, around each register of a row in registers, and beyond; samples around a block of warps, of threads, and several
-// rounds of the block that sums.
+// Class counts near the warp size, near each register boundary of v3, and larger. Sample counts near the block sizes, and large enough for
+// several rounds of the summing block.
 std::vector<Shape> shapes() {
   std::vector<Shape> result = {{1, 1},   {3, 2},  {4, 10}, {5, 33},  {127, 3}, {128, 4},  {129, 1},   {701, 6},
                                {701, 5}, {3, 31}, {2, 32}, {1, 100}, {2, 999}, {1, 1000}, {32, 1024}, {1, 1028}};
@@ -47,7 +47,7 @@ struct Inputs {
   Labels labels;
 };
 
-// The last class, and spread over the others; of 32 samples and 1,024 classes, one in each place of a lane's registers.
+// Labels include the last class and spread over the rest. With 32 samples of 1,024 classes they hit every register position.
 Labels labels_of(Shape shape) {
   Labels labels;
   for (int64_t i = 0; i < shape.n; ++i) labels.push_back(static_cast<int32_t>(shape.classes - 1 - (128 * i + i / 8) % shape.classes));
@@ -59,7 +59,7 @@ Inputs draw(Shape shape, float spread) {
             Labels(static_cast<std::size_t>(shape.n))};
   for (float& value : in.logits) value *= spread;
   in.labels = labels_of(shape);
-  // Every other sample is sure of its class, by more than an exponential can hold: no version may miss the largest logit.
+  // Every second sample has a logit so large that the exponential overflows if a version misses the maximum.
   for (int64_t i = in.classes / 4 % 2; i < in.n; i += 2)
     in.logits[static_cast<std::size_t>(i * in.classes + in.labels[static_cast<std::size_t>(i)])] += 200;
   return in;
@@ -83,7 +83,7 @@ AlignedVector<T> copied(const DeviceArray<T>& array) {
   return {values.begin(), values.end()};
 }
 
-// False where the version does not take the problem.
+// Returns false if the version rejects the problem.
 bool run(const device::Version<LossAndGradient>& version, const Inputs& in, bool is_weighted, bool is_in_place, Outputs& out) {
   DeviceArray<float> dlogits(std::ssize(in.logits)), losses(in.n), in_place(in.n * in.classes);
   device::copy_to_device(in_place.data(), in.logits.data(), 4 * in.n * in.classes, nullptr);
@@ -114,8 +114,8 @@ bool run(const device::Version<Evaluate>& version, const Inputs& in, Evaluation&
   return true;
 }
 
-// What the errors of a row are proportional to. An exponential's grows with its exponent, that of the sum of positive terms with the
-// root of their number (a sequential sum of C terms rounds C times by half an ulp, at random), a loss's with its terms.
+// Error scales of a row. An exponential's error grows with its exponent, and a loss's with its terms. A sum of C positive terms makes C
+// random roundings of half an ulp, so its error grows with sqrt(C).
 struct Magnitudes {
   Floats losses, dlogits;
 };
@@ -192,7 +192,7 @@ TEST_P(EvaluateCuda, EqualsTheReference) {
   EXPECT_GT(taken, 10);
 }
 
-// Equal logits over a power of two of classes: every exponential is 1, every quotient exact, every logarithm an integer times ln 2.
+// With equal logits and 2^k classes, every exponential is 1, every quotient is exact, and the logarithm is k ln 2.
 TEST_P(LossAndGradientCuda, IsExactForEqualLogits) {
   NEEDS_DEVICE();
   for (const int64_t classes : {1, 4, 32, 128, 1024}) {
@@ -227,7 +227,7 @@ TEST_P(LossAndGradientCuda, NanInfinityAndLabelsThatAreNoneShow) {
     constexpr float kInfinity = std::numeric_limits<float>::infinity();
     in.logits[1 * c + 2] = std::nanf("");
     in.logits[2 * c + 1] = kInfinity;
-    in.logits[3 * c + 0] = -kInfinity;  // a class that cannot be: probability 0
+    in.logits[3 * c + 0] = -kInfinity;  // an impossible class with probability 0
     in.labels = {0, 0, 0, 1, -1, static_cast<int32_t>(classes), 0};
     Outputs got;
     ASSERT_TRUE(run(GetParam(), in, false, false, got));
@@ -241,13 +241,13 @@ TEST_P(LossAndGradientCuda, NanInfinityAndLabelsThatAreNoneShow) {
   }
 }
 
-// What `change(logits of a row, its label)` makes of 32 rows of equal logits.
+// Evaluates 32 rows of equal logits after applying change(row, label) to each.
 template <class Change>
 Evaluation evaluation_after(const device::Version<Evaluate>& version, int64_t classes, Change change) {
   Inputs in{32, classes, Floats(static_cast<std::size_t>(32 * classes), 1.5f), {}, labels_of({32, classes})};
   for (int64_t i = 0; i < in.n; ++i) {
     int32_t& label = in.labels[static_cast<std::size_t>(i)];
-    label = std::max(label, 1);  // a class below
+    label = std::max(label, 1);  // ensure that a lower class exists
     change(in.logits.data() + i * classes, label);
   }
   Evaluation got;
@@ -281,7 +281,7 @@ TEST_P(EvaluateCuda, TheFirstFiveClasses) {
   NEEDS_DEVICE();
   for (const int64_t classes : {4, 8, 68, 1024}) {
     const auto top = [&](auto change) { return evaluation_after(GetParam(), classes, change).correct_top5; };
-    const auto none = classes > 5 ? 0 : 32;  // of four classes all are among the first five
+    const auto none = classes > 5 ? 0 : 32;  // with four classes, every label is in the top five
     EXPECT_EQ(top([](float*, int32_t& label) { label = std::min(label, 3); }), 32);
     EXPECT_EQ(top([&](float*, int32_t& label) { label = static_cast<int32_t>(classes) - 1; }), none) << "the lowest classes win a tie";
     EXPECT_EQ(top([](float* z, int32_t& label) { label = 0, z[1] = z[2] = z[3] = 2; }), 32);

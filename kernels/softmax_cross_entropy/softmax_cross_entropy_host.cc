@@ -1,5 +1,4 @@
-// Float arithmetic with one exponential per logit. A batch has a few hundred logits, a thousandth of a training step:
-// nothing here is tuned further.
+// Float arithmetic with one exponential per logit. Not tuned, since a batch's few hundred logits take 0.1 % of a training step.
 #include <cmath>
 
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
@@ -45,7 +44,7 @@ void run_host(const Evaluate& a) {
     const float* row = a.logits + i * a.classes;
     const float largest = maximum(a.classes, row), own = row[a.labels[i]];
     float sum = 0;
-    int64_t ahead = 0;  // classes before the label; a NaN takes all five places
+    int64_t ahead = 0;  // classes ranked ahead of the label; a NaN counts as five
     for (int64_t c = 0; c < a.classes; ++c) {
       sum += std::exp(row[c] - largest);
       ahead += std::isunordered(row[c], own) ? kTop : c < a.labels[i] ? row[c] >= own : row[c] > own;

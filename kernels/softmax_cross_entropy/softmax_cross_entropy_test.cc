@@ -1,4 +1,4 @@
-// Softmax cross-entropy: hand-computed, central differences, host against reference, ties, NaN, refusals.
+// Tests softmax cross-entropy: hand-computed values, central differences, host against reference, ties, NaN and invalid arguments.
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 #include <gtest/gtest.h>
@@ -76,7 +76,7 @@ TEST(SoftmaxCrossEntropy, ReferenceMatchesCentralDifferences) {
       return total_loss<double>(
           kReference, {c.n, c.classes, moved.data(), c.labels.data(), c.weights.data(), 3.5, losses.data(), unused.data(), nullptr});
     };
-    // step^2 / 6 times the third derivative (< 1) plus the rounding of the loss over the step
+    // The error is step^2 / 6 times the third derivative (< 1), plus the loss's rounding error divided by the step.
     EXPECT_NEAR((at(step) - at(-step)) / (2 * step), gradient[i], 1e-9);
   }
 }
@@ -96,7 +96,7 @@ TEST(SoftmaxCrossEntropy, HostAgainstReference) {
                                                             want_losses.data(), want_gradient.data(), nullptr});
         const double got = total_loss<float>(
             kHost, {n, classes, c.logits.data(), c.labels.data(), c.weights.data(), 32, losses.data(), gradient.data(), nullptr});
-        // The difference to the maximum is rounded once (2^-24 of at most 10 spreads), and a sum of `classes` terms.
+        // Errors come from rounding the difference from the maximum (2^-24 of at most 10 spreads) and from summing `classes` terms.
         const double relative = (static_cast<double>(classes) + 4) * 0x1p-23, absolute = relative;
         const std::vector<double> losses_d(losses.begin(), losses.end()), gradient_d(gradient.begin(), gradient.end());
         EXPECT_TRUE(compare(losses_d, want_losses, absolute, relative).ok) << compare(losses_d, want_losses, absolute, relative).summary;
@@ -148,7 +148,7 @@ TEST(SoftmaxCrossEntropy, TiesGoToTheLowestClassAndNanIsWrong) {
 TEST(SoftmaxCrossEntropy, TheFirstFiveClasses) {
   const float nan = std::numeric_limits<float>::quiet_NaN();
   const float logits[] = {7, 1, 6, 2, 5, 3, 4, /**/ 1, 1, 1, 1, 1, 1, 1, /**/ 9, nan, 0, 0, 0, 0, 0};
-  const auto found = [&](auto version, int64_t row) {  // the labels that count as right
+  const auto found = [&](auto version, int64_t row) {  // the labels that count as correct
     std::string labels;
     for (int32_t label = 0; label < 7; ++label)
       if (evaluate<float>(version, {1, 7, logits + 7 * row, &label, nullptr}).correct_top5 == 1) labels += std::to_string(label);

@@ -1,4 +1,4 @@
-// Every CUDA version against the plain loop: to the bit where all sums are exact, within the bound of its header elsewhere.
+// Compares every CUDA version with the reference: bit for bit if all sums are exact, and otherwise within the documented bound.
 #include <cmath>
 
 #include "kernels/squared_distance/squared_distance.h"
@@ -10,7 +10,7 @@ namespace {
 using test_arrays::DeviceArray;
 using test_arrays::run_version;
 
-// Around a warp, a block, and more blocks than the second kernel has threads.
+// Counts near warp and block sizes, and one with more blocks than the second kernel has threads.
 constexpr int64_t kCounts[] = {1, 2, 31, 33, 255, 256, 257, 1000, 2047, 2049, 8 * 256 * 3, 8 * 256 * 257 + 3};
 
 double run(const device::Version<Distance>& version, std::span<const float> a, std::span<const float> b) {
@@ -36,7 +36,7 @@ TEST(SquaredDistanceCuda, IntegersAreExact) {
   NEEDS_DEVICE();
   expect_exact(kCounts, 1000);
   const test_arrays::FewBlocks few(3);
-  expect_exact(std::vector<int64_t>{2500, 8 * 3 * 256}, 9);  // several turns of the grid, and eight whole ones
+  expect_exact(std::vector<int64_t>{2500, 8 * 3 * 256}, 9);  // several grid-stride iterations, and exactly eight
 }
 
 TEST(SquaredDistanceCuda, AnyNumbersWithinTheBound) {

@@ -1,4 +1,4 @@
-// The distance of two vectors by hand, and what it says about equal and about broken ones.
+// Tests the squared distance on hand-computed, equal and non-finite vectors.
 #include "kernels/squared_distance/squared_distance.h"
 
 #include <gtest/gtest.h>

@@ -26,7 +26,7 @@ struct Inputs {
   Array x, filter, bias, dy;
 };
 
-/// Integers up to these; their products and sums stay exact.
+/// Maximum magnitudes of integer inputs, small enough for exact products and sums.
 struct Limits {
   int x = 3, filter = 2, dy = 2;
 };
@@ -44,7 +44,7 @@ inline Inputs magnitudes(const Inputs& in) {
   return {magnitudes(in.x), magnitudes(in.filter), magnitudes(in.bias), magnitudes(in.dy)};
 }
 
-/// What may accompany a product: the bias or its gradient, and the ReLU.
+/// Optional parts of a product: the bias or its gradient, and the ReLU.
 struct Extras {
   bool bias, relu;
 };
@@ -100,8 +100,8 @@ bool is_tf32(const Version<Arguments>& version) {
   return std::string_view(version.idea) == "tf32";
 }
 
-/// In units of epsilon(float) times the sum of magnitudes; 4 is the float32 sum's. 3xtf32 leaves out 2^-22 of a product and rounds
-/// both operands by 2^-22: 3 x 2 epsilon more. tf32 rounds both operands by up to 2^-11: 2^-10 is 8192 epsilon more.
+/// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product and rounds both
+/// operands by 2^-22, which adds 3 x 2. tf32 rounds both operands by up to 2^-11, which adds 2^-10, or 8192.
 constexpr double kFloat = 4, kThreeTf32 = kFloat + 6, kTf32 = kFloat + 8192;
 template <class Arguments>
 double bound_of(const Version<Arguments>& version) {
@@ -119,7 +119,7 @@ void exact_on_integers(const Version<Arguments>& version, const std::vector<Case
   }
 }
 
-/// With a bias or its gradient and without, times ReLU: split and unsplit sums finish in different kernels.
+/// Covers all combinations of bias and ReLU. Split and unsplit sums apply them in different kernels.
 template <class Arguments, class Case>
 void exact_with_every_extra(const Version<Arguments>& version, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
@@ -129,7 +129,7 @@ void exact_with_every_extra(const Version<Arguments>& version, const std::vector
   }
 }
 
-/// Numbers of 13 bits have to come through in either operand; 11 bits are all that tf32 has.
+/// 13-bit values must be exact in either operand, except with tf32, which has only 11 bits.
 template <class Arguments, class Case>
 void exact_on_thirteen_bits(const Version<Arguments>& version, const Case& at) {
   int exact = 0;
@@ -137,7 +137,7 @@ void exact_on_thirteen_bits(const Version<Arguments>& version, const Case& at) {
     const Inputs in = integers(sizes(at), limits);
     exact += bool(same_numbers(run(version, at, in), reference<Arguments>(at, in, kWithBias)));
   }
-  EXPECT_EQ(exact, is_tf32(version) ? 1 : 3);  // one of the three is no operand of this direction
+  EXPECT_EQ(exact, is_tf32(version) ? 1 : 3);  // each direction uses only two of the three arrays
 }
 
 template <class Arguments, class Case>
@@ -155,13 +155,13 @@ void within_bound_and_twice_the_same(const Version<Arguments>& version, const st
     const Array want = reference<Arguments>(at, in, kWithBias), magnitude = reference<Arguments>(at, magnitudes(in), kWithBias);
     EXPECT_TRUE(within(got, want, magnitude, bound_of(version)));
     EXPECT_TRUE(same_bits(again, got));
-    if (is_tf32(version)) {  // or its wider bound would not be needed
+    if (is_tf32(version)) {  // confirm that tf32 needs its wider bound
       EXPECT_FALSE(within(got, want, magnitude, kThreeTf32));
     }
   }
 }
 
-/// Of cuDNN; skips where there is none, with the reason. Which shapes it takes is its own affair, but some it must.
+/// Tests cuDNN, or skips if it is unavailable. cuDNN may reject some shapes, but not all.
 template <class Arguments, class Case>
 void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::vector<Case>& cases) {
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) GTEST_SKIP() << reason;
@@ -178,8 +178,8 @@ void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::ve
   EXPECT_GT(taken, 0);
 }
 
-/// A NaN arrives where the reference has one and nowhere else: nothing behind the end of a sum may be read into it, not even
-/// times zero. For shapes without padding, since a tap on the padding does multiply zero.
+/// NaN must appear exactly where the reference has it, so a sum must not read past its end, even to multiply by zero. Use unpadded shapes,
+/// since taps on the padding do multiply by zero.
 template <class Arguments, class Case>
 void nan_arrives(const Version<Arguments>& version, const Case& at, Array Inputs::* operand) {
   const Inputs clean = integers(sizes(at));
@@ -206,14 +206,14 @@ void same_sums(const Version<Arguments>& one, const Version<Arguments>& other, c
 template <class Case>
 struct Shapes {
   std::vector<Case> all;            ///< for small integers, where every version is exact
-  std::vector<Case> random, extra;  ///< sums that are split in one direction each, and one that is not; the same, small, for every extra
+  std::vector<Case> random, extra;  ///< one split sum per direction and one unsplit; `extra` is a smaller set for all Extras
   std::vector<Case> unpadded;       ///< sums that end inside a step, for NaN
   Case quads;                       ///< extents that allow 16-byte accesses
   Case turns;                       ///< more outputs than a block has threads
 };
 
-/// Tests of one direction: its versions alone, beside each other, and the vendor's. A NaN is put into the first operand in every unpadded
-/// shape, into the others in the first one. For static objects, as what TEST makes are.
+/// Registers the tests of one direction: per version, between versions, and for the vendor. NaNs go into the first operand for every
+/// unpadded shape, and into the others for the first shape only. Call it from a static initialiser, as TEST does.
 template <class Arguments, class Case>
 bool add_tests(const std::string& suite, const device::Versions<Arguments>& versions, const Shapes<Case>& shapes,
                const std::vector<Array Inputs::*>& operands) {
