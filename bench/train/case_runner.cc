@@ -70,9 +70,9 @@ TextPairs describe_topology(const topology::Topology& topology) {
 }
 
 /// Lists the operations for which `--kernels vendor` fell back to hand-written kernels, with the reasons. May be empty.
-std::string describe_by_hand(const device::Queue& queue) {
+std::string describe_fallbacks(const device::Queue& queue) {
   std::string text;
-  for (const auto& [operation, refusal] : queue.by_hand())
+  for (const auto& [operation, refusal] : queue.fallbacks())
     text += fmt::format("{}{} ({})", text.empty() ? "hand-written kernels used where cuDNN has none: " : ", ", operation, refusal);
   return text;
 }
@@ -166,8 +166,8 @@ class TypedCaseRunner : public CaseRunner {
 
  private:
   void passed() {
-    if (const std::string by_hand = trainer_.queue() ? describe_by_hand(*trainer_.queue()) : ""; !by_hand.empty())
-      progress_->headline(by_hand);
+    if (const std::string fallbacks = trainer_.queue() ? describe_fallbacks(*trainer_.queue()) : ""; !fallbacks.empty())
+      progress_->headline(fallbacks);
     const std::string warning = warning_between_averages();
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
     finish("PASSED", "", warning);

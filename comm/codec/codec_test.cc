@@ -257,9 +257,9 @@ TEST(CodecChoice, FeedbackWhereItConverges) {
 TEST(CodecChoice, RejectsInvalidSpecifications) {
   EXPECT_NE(refusal([] { Choice("topk"); }).find("did you mean 'top_k'"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("none:levels=7"); }).find("none has no parameters"), std::string::npos);
-  EXPECT_NE(refusal([] { Choice("qsgd:bucket=100"); }).find("buckets of 100 coordinates: it must be a positive multiple of 32"),
+  EXPECT_NE(refusal([] { Choice("qsgd:bucket=100"); }).find("buckets of 100 coordinates: the size must be a positive multiple of 32"),
             std::string::npos);
-  EXPECT_NE(refusal([] { Choice("qsgd:levels=65536"); }).find("there must be 1 to 65535"), std::string::npos);
+  EXPECT_NE(refusal([] { Choice("qsgd:levels=65536"); }).find("expected 1 to 65535"), std::string::npos);
   EXPECT_NE(refusal([] { Choice("top_k:share=0"); }).find("(0, 1]"), std::string::npos);
 }
 

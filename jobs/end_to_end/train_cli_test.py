@@ -143,7 +143,7 @@ class NamesAndSizes(TrainTest):
             ("pca must be both", "--dataset pca --model mlp"),
             ("data_quantization works on images; pca has none", "--dataset pca --algorithm data_quantization --topology star"),
             ("every function of quadratics is needed", "--dataset quadratics --holdout 5"),
-            (r"noise of quadratics is in \[0, inf\), not -1", "--dataset quadratics:noise=-1"),
+            (r"noise of quadratics must be in \[0, inf\), not -1", "--dataset quadratics:noise=-1"),
         ])
 
     def test_impossible_splits_and_algorithms(self):

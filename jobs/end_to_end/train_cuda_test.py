@@ -72,7 +72,7 @@ class Refusals(CudaTest):
                     SKEWBENCH_CUDA_DRIVER="11.0")
 
     def test_not_enough_device_memory(self):
-        self.refuse(r"not enough device memory: \d+ bytes were asked for, \d+ of \d+ are free, rank \d of 2, case train:", {},
+        self.refuse(r"not enough device memory: \d+ bytes requested, \d+ of \d+ are free, rank \d of 2, case train:", {},
                     SKEWBENCH_CUDA_MEMORY="20000")
 
     def test_two_ranks_on_one_gpu_with_nccl(self):

@@ -58,14 +58,14 @@ TEST_P(AugmentCuda, EveryChangeOfSmallImages) {
   EXPECT_GE(taken, 3);
 }
 
-TEST_P(AugmentCuda, ImagesAroundABlock) {
+TEST_P(AugmentCuda, SizesNearTheBlockSize) {
   NEEDS_DEVICE();
   const Changes changes = {1, 1, -2, 2, 60, 0, -1, 3, 5, 5, 1, 0, 0, 1, 30};
   for (const Problem& problem :
        {Problem{1, 127, 4}, {1, 128, 4}, {1, 129, 4}, {43, 4, 3}, {1, 127, 1}, {1, 129, 1}, {7, 23, 3}, {32, 32, 3}})
     expect_reference(GetParam(), for_version(GetParam(), problem), changes);
   expect_reference(GetParam(), {129, 129, 1, 129, 129}, {0, 0, 0, 128, 128});  // the first pixel centres are at 127/256
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
     test_arrays::Draw draw(i);
     Changes drawn;
     for (int64_t n = draw.from(1, 5); n > 0; --n)
@@ -75,7 +75,7 @@ TEST_P(AugmentCuda, ImagesAroundABlock) {
   }
 }
 
-TEST(AugmentCudaCalls, Refusals) {
+TEST(AugmentCudaCalls, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<uint8_t> a(64);
   const auto refused = [&](std::size_t version, const Problem& problem, int64_t n, uint8_t* out) {

@@ -11,8 +11,8 @@ void check(const Problem& problem) {
   REQUIRE(h <= kMost && w <= kMost && pixel_bytes <= kMost, "images of {} x {} pixels of {} bytes: extents must be below 2^31", h, w,
           pixel_bytes);
   const int64_t longest = std::max({h, w, from_h, from_w});
-  REQUIRE(!problem.stretches() || (from_w > 0 && longest <= 4095), "images of {} x {} pixels cannot be stretched to {} x {}: 1 to 4095 can",
-          from_h, from_w, h, w);
+  REQUIRE(!problem.stretches() || (from_w > 0 && longest <= 4095),
+          "images of {} x {} pixels cannot be resized to {} x {}: sides must be 1 to 4095", from_h, from_w, h, w);
 }
 
 void run_ref(const Augment& a) {

@@ -32,7 +32,7 @@ Bytes in_place(const Problem& problem, const Bytes& images, const std::vector<Ch
   return {batch.span().begin(), batch.span().end()};
 }
 
-TEST(AugmentRef, HandMade) {
+TEST(AugmentRef, HandComputed) {
   const Problem problem{2, 3, 1};
   const Bytes image = {1, 2, 3, 4, 5, 6};
   EXPECT_EQ(reference(problem, image, {{0, 0, 0}}), image);
@@ -46,7 +46,7 @@ TEST(AugmentRef, HandMade) {
   EXPECT_EQ(reference({1, 3, 2}, image, {{1, 0, 0}}), (Bytes{5, 6, 3, 4, 1, 2}));  // channels keep their order
 }
 
-TEST(AugmentHost, EveryChangeIsTheReferences) {
+TEST(AugmentHost, EveryChangeMatchesReference) {
   for (const Problem& problem : {Problem{4, 5, 3}, {3, 2, 4}, {1, 1, 1}, {2, 1, 16}}) {
     const int64_t height = problem.h, width = problem.w;
     std::vector<Change> changes;
@@ -59,7 +59,7 @@ TEST(AugmentHost, EveryChangeIsTheReferences) {
 }
 
 // Images of 1 x 2 and 1 x 4 grey pixels.
-TEST(StretchRef, HandMade) {
+TEST(StretchRef, HandComputed) {
   const auto stretched = [](const Bytes& image, int64_t w, const Change& change) {
     return reference({1, w, 1, 1, std::ssize(image)}, image, {change});
   };
@@ -73,7 +73,7 @@ TEST(StretchRef, HandMade) {
             (Bytes{8, 175, 53, 25}));  // a quarter pixel off centre
 }
 
-TEST(StretchHost, IsTheReferences) {
+TEST(StretchHost, MatchesReference) {
   for (int64_t i = 0; i < 200; ++i) {
     test_arrays::Draw draw(i);
     const Problem problem{draw.from(1, 12), draw.from(1, 12), draw.from(1, 4), draw.from(1, 12), draw.from(1, 12)};
@@ -87,10 +87,10 @@ TEST(StretchHost, IsTheReferences) {
   }
 }
 
-TEST(Augment, RefusesEmptyAndHugeImages) {
+TEST(Augment, RejectsEmptyAndHugeImages) {
   EXPECT_EQ(refusal([] { check({4, 0, 3}); }), "images of 4 x 0 pixels of 3 bytes: extents must be positive");
   EXPECT_EQ(refusal([] { check({int64_t{1} << 31, 1, 1}); }), "images of 2147483648 x 1 pixels of 1 bytes: extents must be below 2^31");
-  EXPECT_EQ(refusal([] { check({4, 4, 3, 4096, 4}); }), "images of 4096 x 4 pixels cannot be stretched to 4 x 4: 1 to 4095 can");
+  EXPECT_EQ(refusal([] { check({4, 4, 3, 4096, 4}); }), "images of 4096 x 4 pixels cannot be resized to 4 x 4: sides must be 1 to 4095");
 }
 
 }  // namespace

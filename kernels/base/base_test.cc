@@ -30,7 +30,7 @@ TEST(Random, PhiloxKnownAnswers) {
             (Words{0xd16cfe09, 0x94fdcceb, 0x5001e420, 0x24126ea1}));
 }
 
-TEST(Random, ElementsHaveTheNumbersOfTheirStream) {
+TEST(Random, RandomAccessMatchesTheStream) {
   constexpr uint64_t kSeed = 0x1234567890abcdef;
   Random stream(kSeed, 5, 6, Purpose::codec);
   const Draws all(kSeed, 5, 6, Purpose::codec), behind(kSeed, 5, 6, Purpose::codec, 16);
@@ -45,7 +45,7 @@ TEST(Random, ElementsHaveTheNumbersOfTheirStream) {
   EXPECT_EQ(last.of(3), philox({~0u, 7, 5, 6}, 0x90abcdef, 0x12345678).d);
 }
 
-TEST(Random, StreamsAreKeyedByEveryPartOfTheirName) {
+TEST(Random, StreamsDependOnEveryPartOfTheKey) {
   const auto first = [](uint64_t seed, uint32_t worker, uint32_t step, Purpose purpose) {
     return Random(seed, worker, step, purpose).bits64();
   };
@@ -111,7 +111,7 @@ TEST(Layout, TensorsStartAtMultiplesOfSixteenAndStatisticsAreLast) {
 }
 
 // Other tests rely on compare(), so check that it can fail.
-TEST(Compare, FailsOnWhatItMustFailOn) {
+TEST(Compare, DetectsEveryKindOfMismatch) {
   const std::vector<float> want = {1.0f, -2.0f, 3.0f};
   const float nan = std::numeric_limits<float>::quiet_NaN(), inf = std::numeric_limits<float>::infinity();
   EXPECT_TRUE(compare(want, want, 0, 0).ok);
@@ -126,7 +126,7 @@ TEST(Compare, FailsOnWhatItMustFailOn) {
   EXPECT_TRUE(std::isnan(compare(std::vector<float>{nan, -2.0f, 4.0f}, want, 0, 0).max_error));
 }
 
-TEST(Compare, BitsSeeTheSignOfZeroAndNan) {
+TEST(Compare, BitwiseDetectsSignedZeroAndNan) {
   const float nan = std::numeric_limits<float>::quiet_NaN();
   EXPECT_TRUE(compare_bits(std::vector<float>{0.0f}, std::vector<float>{0.0f}).ok);
   EXPECT_FALSE(compare_bits(std::vector<float>{0.0f}, std::vector<float>{-0.0f}).ok);
@@ -151,7 +151,7 @@ TEST(Units, NumbersWithAUnit) {
   EXPECT_DOUBLE_EQ(parse_quantity("0B", "x", kSizes), 0);
   for (const char* text : {"", "25", "us", "-1us", "25 us", "25sec", "nanus", "infus", "1e999s"})
     EXPECT_EQ(refusal([&] { parse_quantity(text, "--latency", kTimes); }),
-              fmt::format("--latency is a number and a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'", text));
+              fmt::format("--latency must be a number with a unit (ns, us, ms, s, h, days, years), as in 10s, not '{}'", text));
   for (const auto& [value, text] : std::vector<std::pair<double, const char*>>{
            {0, "0 B"}, {999.4, "999 B"}, {999.6, "1.00 KB"}, {12'340, "12.3 KB"}, {99'960, "100 KB"}, {4e21, "4e+06 PB"}})
     EXPECT_EQ(quantity_text(value, kSizes), text);

@@ -19,7 +19,7 @@ std::string error_text() {
   const std::string mark = "error message = '";
   if (const std::size_t at = text.find(mark); at != std::string::npos)
     return text.substr(at + mark.size(), text.find('\'', at + mark.size()) - at - mark.size());
-  return text.empty() ? "HDF5 gives no reason" : "HDF5: " + text;
+  return text.empty() ? "unknown HDF5 error" : "HDF5: " + text;
 }
 
 Handle open_input(const std::string& path) {
@@ -35,9 +35,9 @@ Handle open_input(const std::string& path) {
 }
 
 Handle text_type() {
-  Handle type = take(H5Tcopy(H5T_C_S1), H5Tclose, "a text type cannot be made");
-  check(H5Tset_size(type, H5T_VARIABLE), "a text cannot be of any length");
-  check(H5Tset_cset(type, H5T_CSET_UTF8), "a text cannot be UTF-8");
+  Handle type = take(H5Tcopy(H5T_C_S1), H5Tclose, "cannot create a string type");
+  check(H5Tset_size(type, H5T_VARIABLE), "cannot make the string type variable-length");
+  check(H5Tset_cset(type, H5T_CSET_UTF8), "cannot set the string encoding to UTF-8");
   return type;
 }
 

@@ -20,8 +20,8 @@ int Layout::add(std::string name, TensorKind kind, int64_t rows, int64_t columns
   REQUIRE(rows > 0 && columns > 0, "tensor {} has shape {} x {}; both must be positive", name, rows, columns);
   for (const Tensor& other : tensors_) REQUIRE(other.name != name, "tensor {} is in the layout twice", name);
   const bool after_statistics = statistics_begin_ < size_;
-  REQUIRE(kind == TensorKind::running_statistic || !after_statistics, "tensor {} ({}) comes after a running statistic; those are last",
-          name, to_string(kind));
+  REQUIRE(kind == TensorKind::running_statistic || !after_statistics,
+          "tensor {} ({}) comes after a running statistic; statistics must come last", name, to_string(kind));
   tensors_.push_back({std::move(name), kind, rows, columns, size_, rows * columns, lr_multiplier, decay_multiplier});
   size_ = round_up(size_ + rows * columns, kTensorAlignment);
   if (kind != TensorKind::running_statistic) statistics_begin_ = size_;

@@ -71,7 +71,7 @@ double parse_quantity(std::string_view text, std::string_view what, std::span<co
   std::vector<std::string_view> known;
   for (const Unit& each : units) known.emplace_back(each.name);
   REQUIRE(error == std::errc() && number >= 0 && std::isfinite(number) && unit != units.end(),
-          "{} is a number and a unit ({}), as in 10{}, not '{}'", what, fmt::join(known, ", "), known[known.size() / 2], text);
+          "{} must be a number with a unit ({}), as in 10{}, not '{}'", what, fmt::join(known, ", "), known[known.size() / 2], text);
   return number * unit->size;
 }
 

@@ -31,7 +31,7 @@ std::string read(const std::string& component, const Parameter& parameter, const
   const std::string& range = parameter.range;
   if (range.ends_with(kFrom)) {
     const int64_t integer = parse_integer(value, what);
-    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kFrom.size()), what), "{} is in {}, not {}", what, range, value);
+    REQUIRE(integer >= parse_integer(range.substr(0, range.size() - kFrom.size()), what), "{} must be in {}, not {}", what, range, value);
     return fmt::format("{}", integer);
   }
   if (range.starts_with('[') || range.starts_with('(')) {
@@ -41,10 +41,10 @@ std::string read(const std::string& component, const Parameter& parameter, const
     };
     const double number = parse_number(value, what) + 0.0, low = limit(ends.at(0)), high = limit(ends.at(1));  // + 0.0: -0 is 0
     const bool is_inside = (range.front() == '[' ? number >= low : number > low) && (range.back() == ']' ? number <= high : number < high);
-    REQUIRE(is_inside, "{} is in {}, not {}", what, range, value);
+    REQUIRE(is_inside, "{} must be in {}, not {}", what, range, value);
     return fmt::format("{}", number);
   }
-  const auto words = words_of(parameter);
+  const auto words = choices_of(parameter);
   if (std::find(words.begin(), words.end(), value) == words.end()) fail_unknown(what, value, words);
   return value;
 }
@@ -61,7 +61,8 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
     const std::size_t equals = part.find('=');
     const std::string name = part.substr(0, equals);
     REQUIRE(!known.empty(), "{} has no parameters, but '{}' follows its name", component, text);
-    REQUIRE(equals != std::string::npos, "a parameter of {} is NAME=VALUE, not '{}'; it has {}", component, part, fmt::join(known, ", "));
+    REQUIRE(equals != std::string::npos, "a parameter of {} must be NAME=VALUE, not '{}'. Known: {}", component, part,
+            fmt::join(known, ", "));
     if (std::find(known.begin(), known.end(), name) == known.end()) fail_unknown("parameter of " + component, name, known);
     REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, component);
   }
@@ -78,7 +79,7 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
 
 const std::string& Parameters::word(const std::string& name) const {
   const auto at = values_.find(name);
-  REQUIRE(at != values_.end(), "{} is read, which is no parameter of {}", name, spelling_);
+  REQUIRE(at != values_.end(), "{} is not a parameter of {}", name, spelling_);
   return at->second;
 }
 
@@ -90,7 +91,7 @@ void Parameters::set(const std::string& name, const std::string& value) {
 double Parameters::number(const std::string& name) const { return parse_number(word(name), name); }
 int64_t Parameters::count(const std::string& name) const { return parse_integer(word(name), name); }
 
-std::vector<std::string> words_of(const Parameter& parameter) {
+std::vector<std::string> choices_of(const Parameter& parameter) {
   const std::string& range = parameter.range;
   return range.ends_with(kFrom) || range.starts_with('[') || range.starts_with('(') ? std::vector<std::string>() : split(range, kOr);
 }

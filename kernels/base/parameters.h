@@ -43,6 +43,6 @@ class Parameters {
 };
 
 /// Returns the choices of a range like "first | last". Empty for a numeric range.
-std::vector<std::string> words_of(const Parameter& parameter);
+std::vector<std::string> choices_of(const Parameter& parameter);
 
 }  // namespace skewbench

@@ -28,18 +28,18 @@ TEST(Parameters, DefaultsAndValues) {
   EXPECT_THROW(plain.number("shape"), Error);
 }
 
-TEST(Parameters, OneSpellingForOneMeaning) {
+TEST(Parameters, SpellingIsCanonical) {
   EXPECT_EQ(read("").spelling(), "slowmo");
   EXPECT_EQ(read("every=6,share=1e-2,rate=1.0,fires=first").spelling(), "slowmo");
   EXPECT_EQ(read("fires=last,share=2.0e-1,every=007").spelling(), "slowmo:every=7,share=0.2,fires=last");
 }
 
-TEST(Parameters, RefusalsNameTheValueAndTheRange) {
+TEST(Parameters, ErrorsNameTheValueAndTheRange) {
   for (const char* text :
        {"every=0", "every=1.5", "share=0", "share=1.1", "share=nan", "rate=inf", "rate=-1", "every", "every=", "every=7,every=7"})
     EXPECT_THROW(read(text), Error) << text;
   EXPECT_NO_THROW(read("share=1,rate=0"));
-  EXPECT_EQ(refusal("share=0"), "share of slowmo is in (0, 1], not 0");
+  EXPECT_EQ(refusal("share=0"), "share of slowmo must be in (0, 1], not 0");
   EXPECT_NE(refusal("evry=7").find("did you mean 'every'"), std::string::npos);
   EXPECT_NE(refusal("fires=lost").find("did you mean 'last'"), std::string::npos);
   EXPECT_THROW(Parameters("d_psgd", {}, "every=7"), Error);

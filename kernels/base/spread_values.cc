@@ -27,17 +27,17 @@ SpreadValues::SpreadValues(std::string_view what, const std::string& text, Limit
     : limits_(limits), workers_(static_cast<std::size_t>(workers)), seed_(seed), purpose_(purpose) {
   const NameWithArgument typed = split_argument(text);
   if (typed.has_argument) {
-    REQUIRE(typed.name == "uniform" || typed.name == "normal", "{} is a number, a list, uniform:LOW:HIGH or normal:MEAN:SD, not '{}'", what,
-            text);
+    REQUIRE(typed.name == "uniform" || typed.name == "normal", "{} must be a number, a list, uniform:LOW:HIGH or normal:MEAN:SD, not '{}'",
+            what, text);
     form_ = typed.name == "uniform" ? Form::uniform : Form::normal;
     values_ = numbers(what, typed.argument, ':');
-    REQUIRE(values_.size() == 2, "{} takes two numbers behind {}, not '{}'", what, typed.name, typed.argument);
-    REQUIRE(form_ == Form::uniform ? values_[0] <= values_[1] : values_[1] >= 0, "{} cannot be drawn from '{}'", what, text);
+    REQUIRE(values_.size() == 2, "{} needs two numbers after {}, not '{}'", what, typed.name, typed.argument);
+    REQUIRE(form_ == Form::uniform ? values_[0] <= values_[1] : values_[1] >= 0, "{} needs LOW <= HIGH or SD >= 0, not '{}'", what, text);
     return;
   }
   values_ = numbers(what, text, ',');
   REQUIRE(values_.size() == 1 || values_.size() == workers_ || values_.size() == workers_ * workers_,
-          "{} has {} values for {} workers: one for all or one for each", what, values_.size(), workers);
+          "{} has {} values for {} workers; give one value, or one per worker", what, values_.size(), workers);
   for (const double value : values_)
     REQUIRE(value >= limits.least && value <= limits.most, "{} must be from {} to {}, not {}", what, limits.least, limits.most, value);
 }

@@ -17,7 +17,7 @@ std::string refusal(const std::string& text) {
   return test_arrays::refusal([&] { read(text); });
 }
 
-TEST(SpreadValues, OneForAllOneForEachOneForEachLink) {
+TEST(SpreadValues, SharedPerWorkerAndPerLinkValues) {
   EXPECT_EQ(read("2")(1), 2);
   EXPECT_EQ(read("2")(1, 2), 2);
   EXPECT_EQ(read("1,2,3")(1), 2);
@@ -43,9 +43,9 @@ TEST(SpreadValues, DrawsHaveTheirDistributionWithinTheLimits) {
   EXPECT_NE(uniform(1), read("uniform:10:30", kMany, 2)(1));
 }
 
-TEST(SpreadValues, RefusalsNameTheOptionAndTheValue) {
+TEST(SpreadValues, ErrorsNameTheOptionAndTheValue) {
   EXPECT_EQ(refusal("0.1"), "--latency must be from 0.5 to 100, not 0.1");
-  EXPECT_EQ(refusal("1,2"), "--latency has 2 values for 3 workers: one for all or one for each");
+  EXPECT_EQ(refusal("1,2"), "--latency has 2 values for 3 workers; give one value, or one per worker");
   for (const char* text :
        {"", "1,,2", "nan", "gamma:1:2", "uniform", "uniform:3", "uniform:3:1", "uniform:1:2:3", "normal:3:-1", "normal:x:1"})
     EXPECT_THROW(read(text), Error) << text;

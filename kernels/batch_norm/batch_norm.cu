@@ -34,7 +34,7 @@ constexpr int kMergers = kBlock / kMerged;
 
 __global__ void __launch_bounds__(kBlock)
     batch_norm_combine_moments_kernel(ForwardTraining a, float eps, int64_t parts, MomentsWorkspace workspace) {
-  __shared__ Moments slots[kMostWarps * kMerged];
+  __shared__ Moments slots[kMaxWarps * kMerged];
   const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
   const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
   Moments moments{};
@@ -42,7 +42,7 @@ __global__ void __launch_bounds__(kBlock)
   for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
     moments.merge({workspace.term(part, 0)[channel], workspace.term(part, 1)[channel], workspace.term(part, 2)[channel]});
   device::reduce_lanes<kWarp, kMerged>(moments);
-  device::reduce_warps(moments, kMerged, kMostWarps, slots);
+  device::reduce_warps(moments, kMerged, kMaxWarps, slots);
   if (threadIdx.x >= kMerged || own >= a.problem.c) return;
   const float variance = moments.squares / moments.count;
   const ScaleShift<1> y = scale_shift_from(a.x[channel], moments.mean, variance, eps, a.gamma[channel], a.beta[channel]);
@@ -54,7 +54,7 @@ __global__ void __launch_bounds__(kBlock)
 }
 
 __global__ void __launch_bounds__(kBlock) batch_norm_combine_sums_kernel(Backward a, float eps, int64_t parts, SumsWorkspace workspace) {
-  __shared__ Sums<2> slots[kMostWarps * kMerged];
+  __shared__ Sums<2> slots[kMaxWarps * kMerged];
   const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
   const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
   Sums<2> sums{};
@@ -62,7 +62,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_combine_sums_kernel(Backwar
   for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
     sums.merge({workspace.term(part, 0)[channel], workspace.term(part, 1)[channel]});
   device::reduce_lanes<kWarp, kMerged>(sums);
-  device::reduce_warps(sums, kMerged, kMostWarps, slots);
+  device::reduce_warps(sums, kMerged, kMaxWarps, slots);
   if (threadIdx.x >= kMerged || own >= a.problem.c) return;
   const ChannelGradient gradient = channel_gradient(a, eps, channel, sums);
   workspace.coefficient(0)[channel] = gradient.factor;
@@ -88,15 +88,15 @@ template <class Forward>
 void add_and_relu(const Forward& a, device::Stream stream) {
   device::add_and_relu(a.rows * a.problem.c, a.y, a.residual, a.problem.relu, stream);
 }
-const float* passed_gradient(const Backward& a, device::Stream stream) {
-  return device::passed_gradient(a.rows * a.problem.c, a.problem.relu ? a.y : nullptr, a.dy, a.dresidual, a.dx, stream);
+const float* masked_gradient(const Backward& a, device::Stream stream) {
+  return device::masked_gradient(a.rows * a.problem.c, a.problem.relu ? a.y : nullptr, a.dy, a.dresidual, a.dx, stream);
 }
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
 
 constexpr int kLanes = kWarp;
 constexpr int kLaneRows = kBlock / kLanes;
-constexpr int64_t kMostParts = 1024;  // limit on row splits in inference
+constexpr int64_t kMaxParts = 1024;  // limit on row splits in inference
 
 // Lanes past c get channel 0 and no rows.
 struct Lane {
@@ -194,7 +194,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_backward_v1_kernel(Backward
 }
 
 void backward_in_two_passes(const Backward& a, bool is_frozen, device::Stream stream) {
-  const float* const g = passed_gradient(a, stream);
+  const float* const g = masked_gradient(a, stream);
   batch_norm_backward_v1_kernel<<<static_cast<unsigned>(ceil_div(a.problem.c, kLanes)), kBlock, 0, stream>>>(
       a, static_cast<float>(a.problem.eps), g, is_frozen);
   CUDA_LAUNCHED(batch_norm_backward_v1_kernel);
@@ -218,13 +218,13 @@ __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at
 template <int version>
 __global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(const float* x, Shape shape, MomentsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  __shared__ ChannelMoments<N> slots[kMostWarps * kMostColumns];
+  __shared__ ChannelMoments<N> slots[kMaxWarps * kMostColumns];
   const Place<N> at(shape);
   const Pack<N> pivot = device::load<N>(x + at.channel);
   ChannelMoments<N> moments{};
   for_rows<version>(shape, at, [&](int64_t i) { moments.add(difference(device::load<N>(x + i), pivot)); });
   device::reduce_whole_block_classes<kMostColumns>(moments, shape.columns, slots);
-  if (threadIdx.x < shape.columns && at.has_pack) hand_over(workspace, blockIdx.y, at.channel, moments);
+  if (threadIdx.x < shape.columns && at.has_pack) store_sums(workspace, blockIdx.y, at.channel, moments);
 }
 
 // Stores y for this thread's rows, in training or inference.
@@ -251,7 +251,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_inference_kernel(Fo
   store_y<version>(a, shape, at, scale_shift_given<kChannels<version>>(a, shape.eps, at.channel));
 }
 
-// Returns dy masked by the ReLU. v5 computes it. Other versions read the output of passed_gradient(), which may alias dx.
+// Returns dy masked by the ReLU. v5 computes it. Other versions read the output of masked_gradient(), which may alias dx.
 template <int version>
 __device__ Pack<kChannels<version>> gradient_at(const Backward& a, const float* g, int64_t i) {
   constexpr int N = kChannels<version>;
@@ -265,7 +265,7 @@ template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_backward_sums_kernel(Backward a, Shape shape, const float* g, bool is_frozen, SumsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  __shared__ Sums<2 * N> slots[kMostWarps * kMostColumns];
+  __shared__ Sums<2 * N> slots[kMaxWarps * kMostColumns];
   const Place<N> at(shape);
   const Pack<N> mean = device::load<N>(a.mean + at.channel), factor = frozen_factor<N>(a, shape.eps, at.channel);
   Sums<2 * N> sums{};
@@ -277,7 +277,7 @@ __global__ void __launch_bounds__(kBlock)
     device::store(a.dx + i, product(factor, of_g));
   });
   device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
-  if (threadIdx.x < shape.columns && at.has_pack) hand_over<N>(workspace, blockIdx.y, at.channel, sums);
+  if (threadIdx.x < shape.columns && at.has_pack) store_sums<N>(workspace, blockIdx.y, at.channel, sums);
 }
 
 template <int version>
@@ -297,7 +297,7 @@ void backward(const Backward& a, bool is_frozen, void* memory, device::Stream st
   const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
   const int64_t parts = parts_of_rows(version, a.problem, a.rows);
   const SumsWorkspace workspace(memory, parts, a.problem.c);
-  const float* const g = version == 5 ? a.dy : passed_gradient(a, stream);
+  const float* const g = version == 5 ? a.dy : masked_gradient(a, stream);
   batch_norm_backward_sums_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
   CUDA_LAUNCHED(batch_norm_backward_sums_kernel);
   combine_sums(a, parts, workspace, stream);
@@ -310,7 +310,7 @@ void backward(const Backward& a, bool is_frozen, void* memory, device::Stream st
 
 __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(ForwardTraining a, float eps) {
   extern __shared__ float4 x[];  // [rows]
-  __shared__ Sums<4> slots[kMostWarps];
+  __shared__ Sums<4> slots[kMaxWarps];
   __shared__ Pack<4> shared_mean;
   __shared__ ScaleShift<4> shared;
   const int64_t channel = int64_t{blockIdx.x} * 4, c = a.problem.c;
@@ -345,7 +345,7 @@ __global__ void __launch_bounds__(kBlock) batch_norm_forward_training_v4_kernel(
 // g is dy masked by the ReLU. It may alias dx.
 __global__ void __launch_bounds__(kBlock) batch_norm_backward_training_v4_kernel(Backward a, float eps, const float* g) {
   extern __shared__ float4 x[];  // [rows], then g
-  __shared__ Sums<8> slots[kMostWarps];
+  __shared__ Sums<8> slots[kMaxWarps];
   __shared__ Pack<4> factor, slope, shift;
   float4* const of_g = x + a.rows;
   const int64_t channel = int64_t{blockIdx.x} * 4, c = a.problem.c;
@@ -434,7 +434,7 @@ void launch<1>(const ForwardTraining& a, void*, device::Stream stream) {
 
 template <>
 void launch<1>(const ForwardInference& a, void*, device::Stream stream) {
-  const int64_t parts = min(ceil_div(a.rows, 4 * kLaneRows), kMostParts);
+  const int64_t parts = min(ceil_div(a.rows, 4 * kLaneRows), kMaxParts);
   batch_norm_forward_inference_v1_kernel<<<dim3(blocks(a.problem, kLanes), static_cast<unsigned>(parts)), kBlock, 0, stream>>>(
       a, static_cast<float>(a.problem.eps));
   CUDA_LAUNCHED(batch_norm_forward_inference_v1_kernel);
@@ -460,7 +460,7 @@ void launch<4>(const ForwardTraining& a, void*, device::Stream stream) {
 
 template <>
 void launch<4>(const Backward& a, void*, device::Stream stream) {
-  const float* const g = passed_gradient(a, stream);
+  const float* const g = masked_gradient(a, stream);
   const unsigned bytes = shared_bytes(batch_norm_backward_training_v4_kernel, a.rows, 2);
   batch_norm_backward_training_v4_kernel<<<blocks(a.problem, 4), kBlock, bytes, stream>>>(a, static_cast<float>(a.problem.eps), g);
   CUDA_LAUNCHED(batch_norm_backward_training_v4_kernel);

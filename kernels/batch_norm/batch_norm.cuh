@@ -9,7 +9,7 @@
 
 namespace skewbench::batch_norm {
 
-using device::kMostWarps;
+using device::kMaxWarps;
 using device::kWarp;
 using device::Moments;
 using device::Pack;
@@ -139,7 +139,7 @@ using SumsWorkspace = Workspace<2>;     // g, g * (x - mean); then factor, slope
 
 /// Stores one part's results for the N channels that start at `channel`.
 template <int N>
-__device__ inline void hand_over(const MomentsWorkspace& workspace, int64_t part, int64_t channel, const ChannelMoments<N>& moments) {
+__device__ inline void store_sums(const MomentsWorkspace& workspace, int64_t part, int64_t channel, const ChannelMoments<N>& moments) {
   Pack<N> count;
 #pragma unroll
   for (int i = 0; i < N; ++i) count.of[i] = moments.count;
@@ -148,7 +148,7 @@ __device__ inline void hand_over(const MomentsWorkspace& workspace, int64_t part
   device::store(workspace.term(part, 2) + channel, moments.squares);
 }
 template <int N>
-__device__ inline void hand_over(const SumsWorkspace& workspace, int64_t part, int64_t channel, const Sums<2 * N>& sums) {
+__device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel, const Sums<2 * N>& sums) {
 #pragma unroll
   for (int which = 0; which < 2; ++which) {
     Pack<N> values;

@@ -37,7 +37,7 @@ std::vector<Case> all_cases() {
   }
   all.push_back({64, 8, false, false, 0, 1e-3, 1e-6});  // variance comparable to eps
   all.push_back({64, 7, false, false, 0, 1e-3, 1e-6});
-  for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
+  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
     const int64_t c = draw.from(0, 1) ? 4 * draw.from(1, 20) : draw.from(1, 80);
     all.push_back({draw.from(1, 40000 / c), c, draw.from(0, 1) != 0, draw.from(0, 1) != 0});
@@ -156,7 +156,7 @@ TEST_P(BatchNormCudaForwardTraining, NanStaysInItsChannelAndPassesTheRelu) {
   NEEDS_DEVICE();
   expect_nan_passes_the_relu(GetParam());
 }
-TEST_P(BatchNormCudaForwardInference, NanPassesTheReluAndStaysAlone) {
+TEST_P(BatchNormCudaForwardInference, NanPassesTheReluWithoutSpreading) {
   NEEDS_DEVICE();
   expect_nan_passes_the_relu(GetParam());
 }
@@ -184,11 +184,11 @@ void expect_in_place_and_runs_alike(const Version<Forward>& version) {
   over_residual.run(version);
   EXPECT_TRUE(same_bits(over_residual.get(over_residual.a.residual), y));
 }
-TEST_P(BatchNormCudaForwardTraining, YMayBeXOrTheResidualAndRunsAreAlike) {
+TEST_P(BatchNormCudaForwardTraining, InPlaceAndDeterministic) {
   NEEDS_DEVICE();
   expect_in_place_and_runs_alike(GetParam());
 }
-TEST_P(BatchNormCudaForwardInference, YMayBeXOrTheResidualAndRunsAreAlike) {
+TEST_P(BatchNormCudaForwardInference, InPlaceAndDeterministic) {
   NEEDS_DEVICE();
   expect_in_place_and_runs_alike(GetParam());
 }
@@ -229,7 +229,7 @@ TEST_P(BatchNormCudaBackward, AgainstReference) {
   EXPECT_GE(taken, 25);
 }
 
-TEST_P(BatchNormCudaBackward, SumsOfIntegersAreExactAndRunsAlike) {
+TEST_P(BatchNormCudaBackward, ExactOnIntegersAndDeterministic) {
   NEEDS_DEVICE();
   const Case at{1234, 20, true};
   Expected e(at, GetParam().is_frozen);
@@ -241,7 +241,7 @@ TEST_P(BatchNormCudaBackward, SumsOfIntegersAreExactAndRunsAlike) {
   for (const auto output : {&Backward::dx, &Backward::dgamma}) EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
 }
 
-TEST_P(BatchNormCudaBackward, DxOrDresidualMayBeDy) {
+TEST_P(BatchNormCudaBackward, DxOrDresidualMayAliasDy) {
   NEEDS_DEVICE();
   const auto& version = GetParam().version;
   for (const bool relu : {false, true})
@@ -263,7 +263,7 @@ TEST_P(BatchNormCudaBackward, DxOrDresidualMayBeDy) {
     }
 }
 
-TEST_P(BatchNormCudaBackward, NanStaysInItsChannelFrozenAlone) {
+TEST_P(BatchNormCudaBackward, NanAffectsItsChannelOrOneFrozenElement) {
   NEEDS_DEVICE();
   const Case at{67, 16};
   Expected e(at, GetParam().is_frozen);
@@ -321,7 +321,7 @@ TEST(BatchNormCuda, NothingBeyondTheArraysIsTouched) {
   expect_no_access_beyond(backward_frozen_versions());
 }
 
-TEST(BatchNormCudaRefusals, SayWhatAndWhy) {
+TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
   const auto why = [](int version, Problem problem, int64_t rows) {
     const auto at = static_cast<std::size_t>(version - 1);
     const std::string forward = forward_training_versions()[at].why_not({problem, rows, {}, {}, {}, {}, {}, {}, {}});

@@ -37,7 +37,7 @@ std::string why_not_cudnn(const Arguments& a) {
   if (a.problem.c < 1 || a.rows < 1) return fmt::format("c={} and rows={} must be positive", a.problem.c, a.rows);
   const int64_t size = product({a.rows, a.problem.c});
   if (size < 0 || size > kMost)
-    return fmt::format("cuDNN takes no c={} and rows={}: their product must be below 2^31", a.problem.c, a.rows);
+    return fmt::format("cuDNN does not support c={} and rows={}: their product must be below 2^31", a.problem.c, a.rows);
   if (!(a.problem.eps >= CUDNN_BN_MIN_EPSILON)) return fmt::format("eps={} is below cuDNN's {}", a.problem.eps, CUDNN_BN_MIN_EPSILON);
   return "";
 }
@@ -46,12 +46,12 @@ std::string why_not_cudnn(const Arguments& a) {
 template <class Forward>
 std::string why_not_forward(const Forward& a) {
   if (const std::string reason = why_not_cudnn(a); !reason.empty()) return reason;
-  return a.x && a.x == a.y ? "y is x, which cuDNN does not say that it may be" : "";
+  return a.x && a.x == a.y ? "y aliases x, which cuDNN does not document as supported" : "";
 }
 
 std::string why_not_training(const ForwardTraining& a) {
   if (const std::string reason = why_not_forward(a); !reason.empty()) return reason;
-  if (a.rows == 1) return "cuDNN gives the unbiased variance, which one row does not have";
+  if (a.rows == 1) return "cuDNN gives the unbiased variance, which is undefined for one row";
   return "";
 }
 

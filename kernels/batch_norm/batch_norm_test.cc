@@ -39,7 +39,7 @@ TEST(BatchNormRef, HandComputed) {
   EXPECT_EQ(dbeta[0], 1);
 }
 
-TEST(BatchNormRef, GradientsAreCentralDifferences) {
+TEST(BatchNormRef, GradientsMatchCentralDifferences) {
   for (bool relu : {false, true})
     for (bool frozen : {false, true}) {
       const int64_t rows = 7, c = 3;
@@ -163,7 +163,7 @@ TEST(BatchNormHost, ANaNStaysInItsChannelAndPassesTheRelu) {
   EXPECT_TRUE(std::isnan(got.variance.span()[5]));
 }
 
-TEST(BatchNormRefusals, SayWhatAndWhy) {
+TEST(BatchNormRefusals, MessagesGiveTheReason) {
   float v[4] = {};
   auto run = [&](Problem problem, int64_t rows) {
     return refusal([&] { run_host(ForwardTraining{problem, rows, v, v, v, nullptr, v, v, v}); });

@@ -7,20 +7,20 @@
 namespace skewbench::batch_norm {
 namespace {
 
-using device::kMostBlocks;
-using device::kMostBlocksY;
+using device::kMaxBlocks;
+using device::kMaxBlocksY;
 
 std::string check_sizes(const Problem& p, int64_t rows) {
   if (p.c < 1 || rows < 1) return fmt::format("c={} and rows={} must be positive", p.c, rows);
   if (!(std::isfinite(p.eps) && p.eps > 0)) return fmt::format("eps={} must be finite and positive", p.eps);
-  if (p.c > kMostBlocks) return fmt::format("{} channels are more than a grid's {} blocks", p.c, kMostBlocks);
+  if (p.c > kMaxBlocks) return fmt::format("{} channels are more than a grid's {} blocks", p.c, kMaxBlocks);
   if (product({rows, p.c, 8}) < 0) return fmt::format("{} rows of {} channels overflow a 64-bit size", rows, p.c);
   return "";
 }
 
 std::string check_parts(int64_t rows) {
-  if (rows <= kMostBlocksY * kRowsOfAPart) return "";
-  return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMostBlocksY, kRowsOfAPart);
+  if (rows <= kMaxBlocksY * kRowsOfAPart) return "";
+  return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMaxBlocksY, kRowsOfAPart);
 }
 
 std::string check_quads(const Problem& p, std::initializer_list<const void*> pointers) {

@@ -6,7 +6,7 @@ namespace {
 
 template <class Arguments>
 std::string check_channels(const Arguments& a) {
-  return a.c < 1 || a.c > device::kMostBlocks ? fmt::format("{} channels: the range is 1 to {}", a.c, device::kMostBlocks) : "";
+  return a.c < 1 || a.c > device::kMaxBlocks ? fmt::format("{} channels: the range is 1 to {}", a.c, device::kMaxBlocks) : "";
 }
 
 template <class Arguments>

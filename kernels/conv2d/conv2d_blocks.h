@@ -104,8 +104,8 @@ void for_filter_in_blocks(const Problem& problem, int64_t block, Visit visit) {
 }
 
 /// Writes dfilter [k,r,s,c] and dbias [k] (may be null) from the blocked sums.
-inline void hand_over(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient, float* dfilter,
-                      float* dbias) {
+inline void store_sums(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient, float* dfilter,
+                       float* dbias) {
   for_filter_in_blocks(problem, block, [=](int64_t to, int64_t from) { dfilter[to] = gradient[from]; });
   if (dbias)
     for (int64_t k = 0; k < problem.k; ++k) dbias[k] = bias_gradient[k];

@@ -51,7 +51,7 @@ const Case kCases[] = {
 
 std::vector<Case> cases() {
   std::vector<Case> list(std::begin(kCases), std::end(kCases));
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
     test_arrays::Draw draw(i);
     const int64_t r = draw.from(1, 5), s = draw.from(1, 5), pad = draw.from(0, std::min(r, s) - 1);
     const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 12), w = draw.from(std::max<int64_t>(1, s - 2 * pad), 12);
@@ -82,7 +82,7 @@ const bool kAdded[] = {add_tests("Conv2dForward", forward_versions(), kShapes, {
                        add_tests("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
                        add_tests("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
 
-TEST(Conv2dCuda, DefaultsAreAccurateAndTakeWhatOthersRefuse) {
+TEST(Conv2dCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
   const Problem problem{8, 8, 3, 16, 3, 3, 1, 1};
@@ -93,7 +93,7 @@ TEST(Conv2dCuda, DefaultsAreAccurateAndTakeWhatOthersRefuse) {
   EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{pixels, int64_t{1} << 40, &x, &x, nullptr, &y}).idea, "direct");
 }
 
-TEST(Conv2dCuda, Refusals) {
+TEST(Conv2dCuda, RejectsInvalidArguments) {
   const float x = 0;
   float y = 0;
   const auto why_not = [&](const Problem& problem, int64_t n, const char* idea = "async_copies") {
@@ -117,9 +117,9 @@ TEST(Conv2dCuda, Refusals) {
             "n=137438953472 h=1 w=1 c=1 k=1: 2147483648 blocks, a grid has 2147483647 at most");
   EXPECT_EQ(why_not({1, 1, 1, 1, 1, 1, 1, 0}, (int64_t{1} << 37) - 64), "");
   EXPECT_EQ(why_not({1, 1, 1, 1, 1, 1, 1, 0}, int64_t{1} << 37, "direct"), "");
-  EXPECT_EQ(backward_input_versions()[0].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, nullptr, &x, &y}), "dy is 0x0, no address of floats");
+  EXPECT_EQ(backward_input_versions()[0].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, nullptr, &x, &y}), "dy is 0x0, not a valid float pointer");
   EXPECT_EQ(backward_filter_versions()[2].why_not({{8, 8, 3, 16, 3, 3, 1, 1}, 1, &x, &x, nullptr, nullptr}),
-            "dfilter is 0x0, no address of floats");
+            "dfilter is 0x0, not a valid float pointer");
 }
 
 }  // namespace

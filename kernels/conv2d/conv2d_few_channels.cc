@@ -164,7 +164,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
       if (dbias) add_bias_gradient(rows * problem.q(), k, slopes, bias_gradient.data());
     }
   }
-  hand_over(problem, k, gradient.data(), bias_gradient.data(), dfilter, dbias);
+  store_sums(problem, k, gradient.data(), bias_gradient.data(), dfilter, dbias);
 }
 
 }  // namespace

@@ -24,7 +24,7 @@ class Relayout {
  public:
   Relayout() = default;
   Relayout(const desc& from, const desc& to) : bytes_(to.get_size()) {
-    dnnl_support::checked("planning a filter re-layout", [&] {
+    dnnl_support::checked("planning a filter reorder", [&] {
       const auto& engine = dnnl_support::engine();
       const dnnl::reorder::primitive_desc plan(engine, from, engine, to, attributes());
       plan_ = Plan(dnnl::reorder(plan), plan.scratchpad_desc());
@@ -35,7 +35,7 @@ class Relayout {
   void operator()(const float* from, float* to) {
     plan_.set(0, from);
     plan_.set(1, to);
-    plan_.execute("a filter re-layout");
+    plan_.execute("a filter reorder");
   }
   std::size_t bytes() const { return bytes_; }
 
@@ -75,12 +75,12 @@ struct FilterGradient {
 };
 
 /// At stride 1, dx is the convolution of dy with the filter rotated by 180 degrees. Returns that problem.
-Problem turned_problem(const Problem& problem) {
+Problem rotated_problem(const Problem& problem) {
   return {problem.p(), problem.q(), problem.k, problem.c, problem.r, problem.s, 1, problem.r - 1 - problem.pad};
 }
 
 /// KRSC -> CRSK, rotated by 180 degrees.
-AlignedVector<float> turn_filter(const Problem& problem, const float* filter) {
+AlignedVector<float> rotate_filter(const Problem& problem, const float* filter) {
   const int64_t taps = problem.r * problem.s, c = problem.c, k = problem.k;
   AlignedVector<float> turned(static_cast<std::size_t>(problem.filter_size()));
   for (int64_t out = 0; out < c; ++out)
@@ -101,8 +101,8 @@ const OwnVersion* own_version(const Problem& problem) {
 struct HostPlan::State {
   Problem problem;
   bool has_bias, relu;
-  const OwnVersion* own = nullptr;              // hand-written version, or null for oneDNN
-  AlignedVector<float> own_filter, own_turned;  // its forward_filter and backward_filter
+  const OwnVersion* own = nullptr;               // hand-written version, or null for oneDNN
+  AlignedVector<float> own_filter, own_rotated;  // its forward_filter and backward_filter
   bool own_filter_current = false, own_turned_current = false;
   LaidOutFilter forward_filter, backward_filter;
   std::map<int64_t, Plan> forward_plans, backward_input_plans;
@@ -227,10 +227,10 @@ void run_host(const BackwardInput& a) {
   check_call(a.n, state.problem == a.problem);
   if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
   if (state.own && state.own->turns_filter) {
-    const Problem turned = turned_problem(state.problem);
-    if (!state.own_turned_current) state.own->lay_out_filter(turned, turn_filter(state.problem, a.filter).data(), state.own_turned);
+    const Problem turned = rotated_problem(state.problem);
+    if (!state.own_turned_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter).data(), state.own_rotated);
     state.own_turned_current = true;
-    return state.own->forward(turned, a.n, a.dy, state.own_turned.data(), nullptr, false, a.dx);
+    return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
   }
   Plan& plan = state.backward_input_plan(a.n);
   plan.set(0, a.dy);

@@ -76,7 +76,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
       if (dbias) add_bias_gradient(rows * problem.q(), problem.k, slopes, bias_gradient.data());
     }
   }
-  hand_over(problem, kBlock, gradient.data(), bias_gradient.data(), dfilter, dbias);
+  store_sums(problem, kBlock, gradient.data(), bias_gradient.data(), dfilter, dbias);
 }
 
 }  // namespace

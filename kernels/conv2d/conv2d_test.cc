@@ -56,7 +56,7 @@ TEST(Conv2dRef, DeltaFilterShifts) {
         }
 }
 
-TEST(Conv2dRef, LeastFlopsAreThoseOfTapsOnTheImage) {
+TEST(Conv2dRef, MinimumFlopsExcludePadding) {
   for (const Problem& problem : {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{3, 9, 1, 2, 5, 4, 1, 3}}) {
     const int64_t n = 2;
     const Array<double> x(std::size_t(problem.x_size(n)), 1), filter(std::size_t(problem.filter_size()), 1);
@@ -66,7 +66,7 @@ TEST(Conv2dRef, LeastFlopsAreThoseOfTapsOnTheImage) {
   }
 }
 
-TEST(Conv2dRef, GradientsAreCentralDifferences) {
+TEST(Conv2dRef, GradientsMatchCentralDifferences) {
   for (const Problem& problem : {Problem{5, 4, 2, 3, 3, 3, 2, 1}, Problem{4, 6, 3, 2, 1, 1, 2, 0}, Problem{6, 5, 1, 2, 5, 5, 1, 2}}) {
     const int64_t n = 2;
     auto x = normals<double>(problem.x_size(n), 0), filter = normals<double>(problem.filter_size(), 1);
@@ -177,7 +177,7 @@ INSTANTIATE_TEST_SUITE_P(Shapes, Conv2dHost, ::testing::ValuesIn(kCases), name_o
 
 std::vector<Case> drawn() {
   std::vector<Case> list;
-  for (int64_t i = 0; i < test_arrays::drawn_cases(8, 400); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(8, 400); ++i) {
     test_arrays::Draw draw(i);
     const int64_t r = draw.from(1, 5), s = draw.from(1, 5), pad = draw.from(0, std::min(r, s) - 1);
     const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 24), w = draw.from(std::max<int64_t>(1, s - 2 * pad), 24);
@@ -242,7 +242,7 @@ TEST_P(Conv2dHost, ExactOnIntegers) {
   EXPECT_TRUE(right(problem, got.dbias.span(), want.dbias.span()));
 }
 
-TEST_P(Conv2dHost, WithinBoundOnRandomNumbersAndTwiceTheSame) {
+TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const auto& [n, problem] = GetParam();
   const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), 1), normals<float>(problem.k, 2),
                   normals<float>(problem.y_size(n), 3)};
@@ -289,7 +289,7 @@ TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
   }
 }
 
-TEST(Conv2dHostUse, ANaNInTheInputArrives) {
+TEST(Conv2dHostUse, PropagatesNan) {
   const Problem problem{8, 8, 3, 16, 3, 3, 1, 1};
   auto x = normals<float>(problem.x_size(1), 0);
   const auto filter = normals<float>(problem.filter_size(), 1);
@@ -301,7 +301,7 @@ TEST(Conv2dHostUse, ANaNInTheInputArrives) {
 
 // --- invalid arguments ---------------------------------------------------------------------------------------------
 
-TEST(Conv2dRefusals, SayWhatAndWhy) {
+TEST(Conv2dRefusals, MessagesGiveTheReason) {
   auto make = [](Problem problem) { return refusal([&] { HostPlan(problem, true, false); }); };
   EXPECT_EQ(make({0, 5, 1, 1, 3, 3, 1, 1}), "convolution: extents must be positive, got h=0 w=5 c=1 k=1 r=3 s=3 stride=1");
   EXPECT_EQ(make({5, 5, 1, 1, 3, 3, 1, 3}), "convolution: pad=3 must be at least 0 and below the filter's r=3 and s=3");

@@ -6,7 +6,7 @@ namespace skewbench::conv2d {
 namespace {
 
 std::string check(const Problem& problem, int64_t n, std::initializer_list<device::Named> arrays) {
-  if (std::string reason = device::objection_of([&] { problem.validate(); }); !reason.empty()) return reason;
+  if (std::string reason = device::error_message_of([&] { problem.validate(); }); !reason.empty()) return reason;
   const auto [h, w, c, k, r, s, stride, pad] = problem;
   if (n < 1) return fmt::format("batch size {} must be positive", n);
   // Pixel and tap indices are ints. They need headroom for one tile and for the depth of a split, which is at most 2^29.
@@ -29,9 +29,9 @@ std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
   const int64_t blocks = plan(a, tile).blocks();  // below 2^60: check() bounds the arrays and the stride
-  if (blocks <= device::kMostBlocks) return "";
+  if (blocks <= device::kMaxBlocks) return "";
   return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w, a.problem.c, a.problem.k,
-                     blocks, device::kMostBlocks);
+                     blocks, device::kMaxBlocks);
 }
 
 // Scratch memory for the bias gradient's column sums.

@@ -259,7 +259,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
           [=, step = apart(c, k)](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); },
           [=](int64_t i, int64_t j, Lanes value) { store(to + (3 * i + j) * c * kBlock, value); });
     }
-  hand_over(problem, kBlock, gradient, bias_gradient.data(), dfilter, dbias);
+  store_sums(problem, kBlock, gradient, bias_gradient.data(), dfilter, dbias);
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ int64_t size_of(int64_t bytes) { return round_up(bytes, bytes >= 16 * kPage ? kP
 
 Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, kPage)) {
   file_ = memfd_create("skewbench", MFD_CLOEXEC);
-  REQUIRE(file_ >= 0, "no memory that other processes can read: memfd_create says {}", std::strerror(errno));
+  REQUIRE(file_ >= 0, "cannot create shared memory: memfd_create failed: {}", std::strerror(errno));
   void* const begin = ftruncate(file_, bytes_) == 0
                           ? mmap(nullptr, static_cast<std::size_t>(bytes_), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file_, 0)
                           : MAP_FAILED;
@@ -31,7 +31,7 @@ Arena::Arena(int64_t bytes) : bytes_(round_up(bytes, kPage)) {
   }
   const int why = errno;
   close(file_);
-  fail("no {} bytes of addresses for memory that other processes can read: {}", bytes_, std::strerror(why));
+  fail("cannot reserve {} bytes of address space for shared memory: {}", bytes_, std::strerror(why));
 }
 
 Arena::~Arena() {

@@ -13,21 +13,21 @@
 namespace skewbench::device {
 
 /// Returns the first non-empty reason. Each argument is a string, or a callable that is evaluated only if all earlier ones are empty.
-template <class... Objections>
-std::string first_of(const Objections&... objections) {
+template <class... Reasons>
+std::string first_of(const Reasons&... reasons) {
   std::string reason;
-  const auto ask = [&](const auto& objection) {
-    if constexpr (std::is_invocable_v<decltype(objection)>) reason = objection();
-    else reason = objection;
+  const auto evaluate = [&](const auto& candidate) {
+    if constexpr (std::is_invocable_v<decltype(candidate)>) reason = candidate();
+    else reason = candidate;
     return !reason.empty();
   };
-  (void)(ask(objections) || ...);
+  (void)(evaluate(reasons) || ...);
   return reason;
 }
 
 /// Returns the message of the Error that `check` throws, or "".
 template <class Check>
-std::string objection_of(Check check) {
+std::string error_message_of(Check check) {
   try {
     check();
   } catch (const Error& error) {
@@ -50,7 +50,7 @@ struct Named {
 /// Checks that required arrays are non-null and 4-byte aligned.
 inline std::string why_not_floats(std::initializer_list<Named> arrays) {
   for (const auto& [name, pointer] : arrays)
-    if (!pointer || !is_aligned(pointer, 4)) return fmt::format("{} is {}, no address of floats", name, pointer);
+    if (!pointer || !is_aligned(pointer, 4)) return fmt::format("{} is {}, not a valid float pointer", name, pointer);
   return "";
 }
 
@@ -62,7 +62,7 @@ const Version<Arguments>& find_version(const Versions<Arguments>& versions, cons
     if (version.idea == idea) return version;
     known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
   }
-  fail("{} has no '{}'; it has {}", versions.name(), idea, known);
+  fail("{} has no version '{}'. Known: {}", versions.name(), idea, known);
 }
 
 /// Returns the default: the first preferred version that supports the problem. If none does, returns the last, which will reject it.
@@ -78,7 +78,7 @@ const Version<Arguments>& preferred_version(const Versions<Arguments>& versions,
 }
 
 /// Thrown when a version does not support a problem.
-class NotTaken : public Error {
+class UnsupportedProblem : public Error {
  public:
   using Error::Error;
 };
@@ -86,15 +86,15 @@ class NotTaken : public Error {
 /// Throws, naming the version, if why_not() gives a reason. Call it first, because workspace_bytes() is defined only for supported
 /// problems.
 template <class Arguments>
-void require_taken(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
+void require_supported(const Version<Arguments>& version, const char* operation, const Arguments& arguments) {
   const std::string reason = version.why_not(arguments);
-  if (!reason.empty()) throw NotTaken(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
+  if (!reason.empty()) throw UnsupportedProblem(fmt::format("{} v{} {}: {}", operation, version.number, version.idea, reason));
 }
 
 /// Checks that the version supports the problem, then launches it.
 template <class Arguments>
 void launch(const Version<Arguments>& version, const char* operation, const Arguments& arguments, void* workspace, Stream stream) {
-  require_taken(version, operation, arguments);
+  require_supported(version, operation, arguments);
   version.launch(arguments, workspace, stream);
 }
 

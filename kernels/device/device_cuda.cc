@@ -28,14 +28,14 @@ std::string why_unusable() {
     return fmt::format("the NVIDIA driver supports CUDA {}, older than the toolkit's CUDA {}", version(driver), version(runtime));
   }
   if (error == cudaErrorNoDevice || (error == cudaSuccess && devices == 0)) return "there is no CUDA device";
-  if (error != cudaSuccess) return fmt::format("CUDA does not start: {} ({})", cudaGetErrorString(error), cudaGetErrorName(error));
+  if (error != cudaSuccess) return fmt::format("CUDA failed to initialise: {} ({})", cudaGetErrorString(error), cudaGetErrorName(error));
   for (int i = 0; i < devices; ++i) {
     int major = 0, minor = 0;
     CUDA_CALL(cudaDeviceGetAttribute(&major, cudaDevAttrComputeCapabilityMajor, i));
     CUDA_CALL(cudaDeviceGetAttribute(&minor, cudaDevAttrComputeCapabilityMinor, i));
     if (major < 8)
       return fmt::format(
-          "CUDA device {} is of compute capability {}.{}; the kernels need 8.0 (Ampere); CUDA_VISIBLE_DEVICES can leave it out", i, major,
+          "CUDA device {} has compute capability {}.{}, but the kernels need 8.0 (Ampere); hide it with CUDA_VISIBLE_DEVICES", i, major,
           minor);
   }
   return "";
@@ -76,7 +76,7 @@ void* allocate(int64_t bytes) {
     std::size_t free_bytes = 0, total = 0;
     (void)cudaGetLastError();
     CUDA_CALL(cudaMemGetInfo(&free_bytes, &total));
-    fail("not enough device memory: {} bytes were asked for, {} of {} are free{}{}", bytes, free_bytes, total,
+    fail("not enough device memory: {} bytes requested, {} of {} are free{}{}", bytes, free_bytes, total,
          error_context().empty() ? "" : ", ", error_context());
   }
   if (error != cudaSuccess) cuda_failed("cudaMalloc", error, __FILE__, __LINE__);

@@ -20,11 +20,12 @@ namespace {
 
 std::string probe_cudnn() {
   if (const std::string reason = why_unusable(); !reason.empty()) return reason;
-  if (properties().is_on_cpu) return "cuDNN has no stand-in on the CPU";
+  if (properties().is_on_cpu) return "cuDNN cannot be emulated on the CPU";
   cudnnHandle_t handle = nullptr;
   const cudnnStatus_t status = cudnnCreate(&handle);
   if (status != CUDNN_STATUS_SUCCESS)
-    return fmt::format("cuDNN {} does not start: {} (status {})", cudnnGetVersion(), cudnnGetErrorString(status), static_cast<int>(status));
+    return fmt::format("cuDNN {} failed to initialise: {} (status {})", cudnnGetVersion(), cudnnGetErrorString(status),
+                       static_cast<int>(status));
   (void)cudnnDestroy(handle);
   return "";
 }
@@ -52,7 +53,7 @@ TensorDescriptor nhwc_descriptor(int64_t n, int64_t h, int64_t w, int64_t c) {
   constexpr int64_t kMost = std::numeric_limits<int>::max();
   // Strides are ints too, and the largest is that of an image.
   REQUIRE(n <= kMost && h <= kMost && w <= kMost && c <= kMost && double(h) * double(w) * double(c) <= double(kMost),
-          "cuDNN takes no tensor n={} h={} w={} c={}: extents and strides must be below 2^31", n, h, w, c);
+          "cuDNN does not support the tensor n={} h={} w={} c={}: extents and strides must be below 2^31", n, h, w, c);
   TensorDescriptor result;
   CUDNN_CALL(cudnnSetTensor4dDescriptor(result.get(), CUDNN_TENSOR_NHWC, CUDNN_DATA_FLOAT, static_cast<int>(n), static_cast<int>(c),
                                         static_cast<int>(h), static_cast<int>(w)));

@@ -98,38 +98,38 @@ int written(device::Choice choice, int value, const device::Versions<Number>& ve
 
 TEST(QueueCuda, ChoosesTheVersion) {
   NEEDS_DEVICE();
-  EXPECT_EQ(written({}, 4), 2) << "the first that is preferred";
-  EXPECT_EQ(written({}, 5), 1) << "the first that takes it";
-  EXPECT_EQ(written({}, 4, {"number", kVersions, {{"any"}}}), 1) << "whatever else the table has";
+  EXPECT_EQ(written({}, 4), 2) << "the first preferred version";
+  EXPECT_EQ(written({}, 5), 1) << "the first version that supports it";
+  EXPECT_EQ(written({}, 4, {"number", kVersions, {{"any"}}}), 1) << "other versions in the table are ignored";
   EXPECT_EQ(written({.ideas = {{"number", "any"}}}, 4), 1);
   EXPECT_EQ(written({.ideas = {{"other", "any"}}}, 4), 2);
-  EXPECT_EQ(written({.vendor = true}, 4), 2) << "there is no vendor's";
+  EXPECT_EQ(written({.vendor = true}, 4), 2) << "there is no vendor version";
   EXPECT_EQ(written({.vendor = true}, 4, numbers("number", &kVendor)), 3);
-  EXPECT_EQ(written({.vendor = true}, 5, numbers("number", &kEvenVendor)), 1) << "by hand, where the vendor's refuses";
+  EXPECT_EQ(written({.vendor = true}, 5, numbers("number", &kEvenVendor)), 1) << "falls back if the vendor version rejects it";
   EXPECT_EQ(written({.vendor = true, .ideas = {{"number", "even"}}}, 4, numbers("number", &kVendor)), 2);
 }
 
-TEST(QueueCuda, WhatIsLeftToTheHandIsKnown) {
+TEST(QueueCuda, RecordsFallbacksToHandWrittenVersions) {
   NEEDS_DEVICE();
   device::Queue queue({.vendor = true, .ideas = {}});
   Buffer<int32_t> out{Memory(queue), 1};
   for (const auto& versions : {numbers("taken", &kVendor), numbers("refused", &kEvenVendor), numbers("own")})
     queue.launch(versions, {5, out.data()});
-  EXPECT_EQ(queue.by_hand(), (std::map<std::string, std::string>{{"refused", "an odd number"}}));
+  EXPECT_EQ(queue.fallbacks(), (std::map<std::string, std::string>{{"refused", "an odd number"}}));
 }
 
 TEST(QueueCuda, AVersionThatWasNamedDoesNotFallBack) {
   NEEDS_DEVICE();
   EXPECT_EQ(refusal([] { written({.ideas = {{"number", "even"}}}, 5); }), "number v2 even: an odd number");
-  EXPECT_THROW(written({.ideas = {{"number", "even"}}}, 5), device::NotTaken);
-  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }), "number has no 'odd'; it has v1 any, v2 even");
+  EXPECT_THROW(written({.ideas = {{"number", "even"}}}, 5), device::UnsupportedProblem);
+  EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }), "number has no version 'odd'. Known: v1 any, v2 even");
 }
 
-TEST(MemoryCuda, TooMuchIsRefusedWithTheSizes) {
+TEST(MemoryCuda, OutOfMemoryReportsTheSizes) {
   NEEDS_DEVICE();
   device::Queue queue;
   const std::string sentence = refusal([&] { Buffer<double>(Memory(queue), int64_t{1} << 44); });
-  EXPECT_NE(sentence.find("not enough device memory: 140737488355328 bytes were asked for"), std::string::npos) << sentence;
+  EXPECT_NE(sentence.find("not enough device memory: 140737488355328 bytes requested"), std::string::npos) << sentence;
 }
 
 }  // namespace

@@ -21,7 +21,7 @@ static __global__ void __launch_bounds__(kPassThreads) add_relu_kernel(int64_t c
 }
 
 // y: null without a ReLU
-static __global__ void __launch_bounds__(kPassThreads) passed_gradient_kernel(int64_t count, const float* y, const float* dy, float* g) {
+static __global__ void __launch_bounds__(kPassThreads) masked_gradient_kernel(int64_t count, const float* y, const float* dy, float* g) {
 #pragma unroll 1
   for (int64_t i = int64_t{blockIdx.x} * kPassThreads + threadIdx.x; i < count; i += int64_t{gridDim.x} * kPassThreads)
     g[i] = !y || y[i] > 0 ? dy[i] : 0.0f;
@@ -37,11 +37,11 @@ inline void add_and_relu(int64_t count, float* y, const float* residual, bool re
 
 /// Returns dy masked by the ReLU (y is null without a ReLU). The result is stored in dresidual if that is not null, and otherwise in dx. If
 /// both y and dresidual are null, returns dy itself.
-inline const float* passed_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx, Stream stream) {
+inline const float* masked_gradient(int64_t count, const float* y, const float* dy, float* dresidual, float* dx, Stream stream) {
   if (!y && !dresidual) return dy;
   float* const g = dresidual ? dresidual : dx;
-  passed_gradient_kernel<<<grid_stride_blocks(count, kPassThreads), kPassThreads, 0, stream>>>(count, y, dy, g);
-  CUDA_LAUNCHED(passed_gradient_kernel);
+  masked_gradient_kernel<<<grid_stride_blocks(count, kPassThreads), kPassThreads, 0, stream>>>(count, y, dy, g);
+  CUDA_LAUNCHED(masked_gradient_kernel);
   return g;
 }
 

@@ -30,7 +30,7 @@ class PinnedBuffer {
 
 /// Selects the version of each operation.
 struct Choice {
-  bool vendor = false;                         ///< use the vendor library where possible; by_hand() lists the exceptions
+  bool vendor = false;                         ///< use the vendor library where possible; fallbacks() lists the exceptions
   std::map<std::string, std::string> ideas{};  ///< forced version, by operation name
 };
 
@@ -44,7 +44,7 @@ class Queue {
   template <class Arguments>
   void launch(const Versions<Arguments>& versions, const std::type_identity_t<Arguments>& arguments) {
     const Version<Arguments>& version = choose(versions, arguments);
-    require_taken(version, versions.name(), arguments);
+    require_supported(version, versions.name(), arguments);
     version.launch(arguments, scratch(version.workspace_bytes(arguments)), stream());
   }
 
@@ -55,13 +55,13 @@ class Queue {
     if (choice_.vendor && versions.vendor()) {
       const std::string refusal = versions.vendor()->why_not(arguments);
       if (refusal.empty()) return *versions.vendor();
-      by_hand_.try_emplace(versions.name(), refusal);
+      fallbacks_.try_emplace(versions.name(), refusal);
     }
     return preferred_version(versions, arguments);
   }
 
   /// Operations that fell back from the vendor library to a hand-written version, each with the first reason.
-  const std::map<std::string, std::string>& by_hand() const { return by_hand_; }
+  const std::map<std::string, std::string>& fallbacks() const { return fallbacks_; }
 
   /// Uploads through a staging buffer, so the caller may reuse `host` immediately. Blocks only if kUploads uploads are in flight.
   void upload(void* to, const void* host, int64_t bytes);
@@ -75,7 +75,7 @@ class Queue {
     Event done;
   };
   Choice choice_;
-  mutable std::map<std::string, std::string> by_hand_;
+  mutable std::map<std::string, std::string> fallbacks_;
   OwnedStream stream_;
   Array<std::byte> scratch_;
   std::array<Upload, kUploads> uploads_;

@@ -56,7 +56,7 @@ __device__ inline void reduce_lanes(T& value) {
   for (int offset = kLanes / 2; offset >= kClasses; offset /= 2) value.merge(value.down(offset));
 }
 
-inline constexpr int kMostWarps = 8;  ///< per block in the reductions below (256 threads)
+inline constexpr int kMaxWarps = 8;  ///< per block in the reductions below (256 threads)
 
 /// Reduces over a block of whole warps into thread 0. All threads must call it. `slots` has one element per warp and may be reused after
 /// the next barrier.
@@ -67,19 +67,19 @@ __device__ inline void reduce_block(T& value, T* slots) {
   __syncthreads();  // the slots are written
   if (threadIdx.x < kWarp) {
     value = threadIdx.x < blockDim.x / kWarp ? slots[threadIdx.x] : T{};
-    reduce_lanes<kMostWarps>(value);
+    reduce_lanes<kMaxWarps>(value);
   }
 }
 
-/// The same for a block of exactly kMostWarps warps.
+/// The same for a block of exactly kMaxWarps warps.
 template <class T>
 __device__ inline void reduce_whole_block(T& value, T* slots) {
   reduce_lanes(value);
   if (threadIdx.x % kWarp == 0) slots[threadIdx.x / kWarp] = value;
   __syncthreads();  // the slots are written
   if (threadIdx.x < kWarp) {
-    value = slots[min(static_cast<int>(threadIdx.x), kMostWarps - 1)];  // results of higher lanes are unused
-    reduce_lanes<kMostWarps>(value);
+    value = slots[min(static_cast<int>(threadIdx.x), kMaxWarps - 1)];  // results of higher lanes are unused
+    reduce_lanes<kMaxWarps>(value);
   }
 }
 
@@ -106,13 +106,13 @@ __device__ inline void reduce_block_classes(T& value, int classes, T* slots) {
   reduce_warps(value, classes, blockDim.x / kWarp, slots);
 }
 
-/// The same for at most kMostClasses (below 32) classes, and a block of exactly kMostWarps warps.
-template <int kMostClasses, class T>
+/// The same for at most kMaxClasses (below 32) classes, and a block of exactly kMaxWarps warps.
+template <int kMaxClasses, class T>
 __device__ inline void reduce_whole_block_classes(T& value, int classes, T* slots) {
-  reduce_lanes<kWarp, kMostClasses>(value);
+  reduce_lanes<kWarp, kMaxClasses>(value);
 #pragma unroll 1
-  for (int offset = kMostClasses / 2; offset != classes / 2; offset /= 2) value.merge(value.down(offset));
-  reduce_warps(value, classes, kMostWarps, slots);
+  for (int offset = kMaxClasses / 2; offset != classes / 2; offset /= 2) value.merge(value.down(offset));
+  reduce_warps(value, classes, kMaxWarps, slots);
 }
 
 }  // namespace skewbench::device

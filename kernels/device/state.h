@@ -91,7 +91,7 @@ class StateTable {
   std::span<T> view(int handle, std::size_t position) {
     Array& array = arrays_[static_cast<std::size_t>(handle)];
     REQUIRE(array.type == scalar_type<T>() && position < array.memory.size(),
-            "state {} is read as another type, or for a {} of another rank", array.name, to_string(array.scope));
+            "state {} is accessed with the wrong type, or its {} is on another rank", array.name, to_string(array.scope));
     return {static_cast<T*>(array.memory[position].data()), static_cast<std::size_t>(array.length)};
   }
   std::size_t edge_position(int handle, int from, int to) const;

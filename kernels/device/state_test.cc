@@ -50,7 +50,7 @@ TEST(State, ARankWhoseWorkersSendNothingHoldsNoEdge) {
   EXPECT_EQ(state.bytes(), 0);
 }
 
-TEST(State, BytesAreOfEveryArrayOnThisRank) {
+TEST(State, BytesCountsAllLocalArrays) {
   StateTable state(0, 4);
   EXPECT_EQ(state.bytes(), 0);
   state.declare_worker("worker", ScalarType::f32, 10);
@@ -71,13 +71,13 @@ TEST(State, HandlesStayValidWhenMoreIsDeclared) {
   EXPECT_EQ(state.global<double>(first).data(), memory) << "an algorithm may keep a pointer";
 }
 
-TEST(State, RefusesWhatItCannotTellApart) {
+TEST(State, RejectsDuplicatesEmptyArraysAndWrongTypes) {
   StateTable state(0, 1);
   const int x = state.declare_worker("x", ScalarType::f32, 4);
   EXPECT_EQ(refusal([&] { state.declare_global("x", ScalarType::f64, 1); }), "state x is declared twice");
   EXPECT_EQ(refusal([&] { state.declare_worker("y", ScalarType::f32, 0); }), "state y has length 0; it must be positive");
   EXPECT_THROW(state.worker<double>(x, 0), Error) << "four floats read as doubles";
-  EXPECT_EQ(state.arrays().size(), 1u) << "what was refused is not there";
+  EXPECT_EQ(state.arrays().size(), 1u) << "rejected arrays are not added";
 }
 
 }  // namespace

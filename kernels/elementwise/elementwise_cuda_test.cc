@@ -12,7 +12,7 @@ using test_arrays::refusal;
 using test_arrays::run_version;
 
 constexpr int64_t kCounts[] = {1, 3, 4, 5, 31, 255, 256, 257, 1023, 1024, 1025, 4099};
-constexpr int64_t kTurns[] = {1, 2, 5, 6, 7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
+constexpr int64_t kIterations[] = {1, 2, 5, 6, 7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
 
 /// Calls check(count, shift) with a normal grid, and with a single block that needs several iterations.
 template <class Check>
@@ -20,7 +20,7 @@ void for_sizes(Check check) {
   for (const int64_t count : kCounts)
     for (const int64_t shift : {0, 1}) check(count, shift);
   const test_arrays::FewBlocks one(1);
-  for (const int64_t turns : kTurns)
+  for (const int64_t turns : kIterations)
     for (const int64_t elements : {256, 1024}) check(turns * elements - 3, int64_t{0});
 }
 
@@ -92,7 +92,7 @@ TEST(ElementwiseCuda, ImageToReal) {
     for (const int64_t pixels : {1, 2, 7, 255, 257, 1030})  // with 1030, blocks start in every channel
       for (const int64_t channels : {1, 2, 3, 4, 5, 7}) check(version, pixels, channels);
     const test_arrays::FewBlocks one(1);
-    for (const int64_t turns : kTurns)
+    for (const int64_t turns : kIterations)
       for (const int64_t elements : {256, 1024}) check(version, turns * elements - 3, 1), check(version, turns * elements / 3, 3);
   }
 }
@@ -134,7 +134,7 @@ TEST(ElementwiseCuda, CopyChannels) {
   check(25, 5, 7, 6);
 }
 
-TEST(ElementwiseCuda, Refusals) {
+TEST(ElementwiseCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> out(8);
   const auto refused = [](const auto& version, const auto& arguments) {
@@ -149,7 +149,8 @@ TEST(ElementwiseCuda, Refusals) {
   };
   EXPECT_EQ(images(65536, 0), "add v2 four_at_once: 65536 channels: the limit is 65535");
   EXPECT_NE(images(3, 1).find("are not at a multiple of 4"), std::string::npos);
-  EXPECT_EQ(refusal([] { device::find_version(add_versions(), "grid"); }), "add has no 'grid'; it has v1 grid_stride, v2 four_at_once");
+  EXPECT_EQ(refusal([] { device::find_version(add_versions(), "grid"); }),
+            "add has no version 'grid'. Known: v1 grid_stride, v2 four_at_once");
 }
 
 }  // namespace

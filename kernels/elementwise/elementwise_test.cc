@@ -93,7 +93,7 @@ TEST(Elementwise, ImagesOfAnyChannelCount) {
     }
 }
 
-TEST(Elementwise, DropoutDropsByNumber) {
+TEST(Elementwise, DropoutFollowsTheRandomStream) {
   const Draws draws(5, 2, 7, Purpose::dropout, 8);
   for (int64_t size : {1, 4, 6, 1009}) {
     const Mask mask(size, 0.25, draws);

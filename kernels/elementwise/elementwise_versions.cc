@@ -22,7 +22,7 @@ std::string aligned(const ReluBackward& a) { return any(a) + device::why_not_ali
 std::string aligned(const Add& a) { return any(a) + device::why_not_aligned({a.a, a.b, a.out}); }
 
 std::string aligned(const ImageToReal& a) {
-  constexpr int64_t kMostChannels = 65535, kMostElements = 1024 * device::kMostBlocks;
+  constexpr int64_t kMostChannels = 65535, kMostElements = 1024 * device::kMaxBlocks;
   if (std::string reason = any(a); !reason.empty()) return reason;
   if (a.channels > kMostChannels) return fmt::format("{} channels: the limit is {}", a.channels, kMostChannels);
   const int64_t count = product({a.pixels, a.channels});
@@ -34,7 +34,7 @@ std::string aligned(const ImageToReal& a) {
 
 std::string whole_samples(const Dropout& a) {
   if (a.n < 1 || a.mask.size < 1) return fmt::format("{} samples of {} elements: there must be at least one", a.n, a.mask.size);
-  if (a.n > device::kMostBlocks || a.mask.size > 1024 * device::kMostBlocksY)
+  if (a.n > device::kMaxBlocks || a.mask.size > 1024 * device::kMaxBlocksY)
     return fmt::format("{} samples of {} elements: too many for a grid", a.n, a.mask.size);
   if (a.mask.draws.first < 0 || a.mask.draws.first % 4 != 0 || a.mask.draws.first + a.mask.size > Draws::kLongest)
     return fmt::format("random stream offset {} must be a multiple of 4, and the stream has only {} elements", a.mask.draws.first,

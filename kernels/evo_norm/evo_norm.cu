@@ -20,15 +20,15 @@
 namespace skewbench::evo_norm {
 namespace {
 
-using device::kMostWarps;
+using device::kMaxWarps;
 using device::kWarp;
 using device::Pack;
 using device::Sums;
 
-constexpr int kMostThreads = kMostWarps * kWarp;  // per block
+constexpr int kMaxThreads = kMaxWarps * kWarp;  // per block
 
-// Rounds `items` up to whole warps, at most kMostThreads.
-int threads_for(int items) { return items < kMostThreads ? static_cast<int>(ceil_div(items, kWarp)) * kWarp : kMostThreads; }
+// Rounds `items` up to whole warps, at most kMaxThreads.
+int threads_for(int items) { return items < kMaxThreads ? static_cast<int>(ceil_div(items, kWarp)) * kWarp : kMaxThreads; }
 
 // 1 / (1 + e^-x) with one special function unit exponential. The error is |x| roundings. Returns 0 for very negative x.
 __device__ float sigmoid(float x) { return 1.0f / (1.0f + exp2f(x * -1.44269504f)); }  // -log2(e)
@@ -73,8 +73,8 @@ struct Group {
   float eps;
 };
 
-__global__ void __launch_bounds__(kMostThreads) evo_norm_forward_v1_kernel(Forward a, Group group) {
-  __shared__ Sums<1> slots[kMostWarps];
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_v1_kernel(Forward a, Group group) {
+  __shared__ Sums<1> slots[kMaxWarps];
   __shared__ float shared_mean, shared_rstd;
   const float pivot = a.x[group.base()];
   Sums<1> sum{};
@@ -102,8 +102,8 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_forward_v1_kernel(Forwa
 }
 
 // partial: [2, n, c], or null.
-__global__ void __launch_bounds__(kMostThreads) evo_norm_backward_v1_kernel(Backward a, Group group, float* partial) {
-  __shared__ Sums<2> slots[kMostWarps];
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_v1_kernel(Backward a, Group group, float* partial) {
+  __shared__ Sums<2> slots[kMaxWarps];
   __shared__ float shared_slope;
   const float mean = a.mean[blockIdx.x], rstd = a.rstd[blockIdx.x];
   __builtin_assume(group.k > 0);  // removes the loop's entry check
@@ -201,7 +201,7 @@ __device__ Sums<4> summands(const Pack<4>& v) { return {v.of[0], v.of[1], v.of[2
 // Computes y, mean and rstd of a slab. get(e) returns x of item e and is called three times per item.
 template <class Get>
 __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at, Get get) {
-  __shared__ Sums<4> slots[kMostWarps];
+  __shared__ Sums<4> slots[kMaxWarps];
   __shared__ Pack<4> shared_mean, shared_rstd;
   const Pack<4> pivot = of_group(slab, device::load<4>(a.x + at.first + at.first_channel));
   Sums<4> sum{};
@@ -240,7 +240,7 @@ __device__ void forward_slab(const Forward& a, const Slab& slab, const Place& at
 // are called twice per item.
 template <class GetX, class GetDy>
 __device__ void backward_slab(const Backward& a, const Slab& slab, const Place& at, float* partial, GetX get_x, GetDy get_dy) {
-  __shared__ Sums<8> slots[kMostThreads];
+  __shared__ Sums<8> slots[kMaxThreads];
   __shared__ Pack<4> shared_slope;
   const int quads = 1 << slab.log2_quads;
   Pack<4> mean, rstd;
@@ -293,14 +293,14 @@ struct Items {
 };
 
 template <int version>
-__global__ void __launch_bounds__(kMostThreads) evo_norm_forward_slab_kernel(Forward a, Slab slab) {
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_slab_kernel(Forward a, Slab slab) {
   extern __shared__ float4 slots[];
   const Place at(slab);
   forward_slab(a, slab, at, Items<version>(slots, a.x, slab, at));
 }
 
 template <int version>
-__global__ void __launch_bounds__(kMostThreads) evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial) {
   extern __shared__ float4 slots[];
   const Place at(slab);
   backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at), Items<version>(slots + slab.items, a.dy, slab, at));
@@ -316,8 +316,8 @@ int shared_bytes(Kernel kernel, const Slab& slab, int arrays) {
 // --- last step of every backward version ---------------------------------------------------------------------------
 
 // `partial` holds the per-sample sums [2, n, c], dgamma first.
-__global__ void __launch_bounds__(kMostThreads) evo_norm_sum_over_samples_kernel(Backward a, const float* partial) {
-  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMostThreads + threadIdx.x;  // channels of dgamma, then those of dbeta
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_sum_over_samples_kernel(Backward a, const float* partial) {
+  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMaxThreads + threadIdx.x;  // channels of dgamma, then those of dbeta
   if (i >= 2 * c) return;
   float* const to = i < c ? a.dgamma + i : a.dbeta + (i - c);
   const float* const from = i < c ? partial + i : partial + a.n * c + (i - c);
@@ -330,7 +330,7 @@ __global__ void __launch_bounds__(kMostThreads) evo_norm_sum_over_samples_kernel
 
 void sum_over_samples(const Backward& a, const float* partial, device::Stream stream) {
   if (!partial) return;
-  evo_norm_sum_over_samples_kernel<<<static_cast<unsigned>(ceil_div(2 * a.problem.c, kMostThreads)), kMostThreads, 0, stream>>>(a, partial);
+  evo_norm_sum_over_samples_kernel<<<static_cast<unsigned>(ceil_div(2 * a.problem.c, kMaxThreads)), kMaxThreads, 0, stream>>>(a, partial);
   CUDA_LAUNCHED(evo_norm_sum_over_samples_kernel);
 }
 

@@ -37,7 +37,7 @@ std::vector<Case> all_cases() {
   list.push_back({{49, 8, 4}, 2, 0, 40});
   for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
   list.push_back({{64, 8, 2}, 1, 0, 1e-3});                                                   // variance comparable to eps
-  for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
+  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
     const int64_t groups = draw.from(1, 6), k = draw.from(0, 1) ? int64_t{1} << draw.from(0, 5) : draw.from(1, 20);
     list.push_back({{draw.from(2, 100), groups * k, groups}, draw.from(1, 3)});
@@ -95,7 +95,7 @@ TEST_P(EvoNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
   }
 }
 
-TEST_P(EvoNormCudaForward, NanStaysInItsGroupAndTheSigmoidEnds) {
+TEST_P(EvoNormCudaForward, NanStaysInItsGroupAndTheSigmoidSaturates) {
   NEEDS_DEVICE();
   const Case at{{49, 32, 2}};
   Expected e(at);
@@ -143,7 +143,7 @@ TEST_P(EvoNormCudaBackward, AgainstReference) {
   EXPECT_GE(taken, 25);
 }
 
-TEST_P(EvoNormCudaBackward, DxMayBeDy) {
+TEST_P(EvoNormCudaBackward, DxMayAliasDy) {
   NEEDS_DEVICE();
   const Case at{{21, 16, 4}, 4};
   const Expected e(at);
@@ -156,7 +156,7 @@ TEST_P(EvoNormCudaBackward, DxMayBeDy) {
     EXPECT_TRUE(same_bits(over_dy.get(over_dy.a.*output), apart.get(apart.a.*output)));
 }
 
-TEST_P(EvoNormCudaBackward, WhatIsNotWantedIsNotWritten) {
+TEST_P(EvoNormCudaBackward, UnrequestedOutputsAreNotWritten) {
   NEEDS_DEVICE();
   const Case at{{35, 16, 4}, 2};
   const Expected e(at);
@@ -178,7 +178,7 @@ TEST(EvoNormCuda, TheLargestSlabThatFitsIntoSharedMemory) {
   EXPECT_TRUE(expect_backward(backward_versions()[2], {{2816, 4, 4}}));
 }
 
-TEST(EvoNormCuda, Refusals) {
+TEST(EvoNormCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const auto forward = [](std::size_t version, const Problem& p, int64_t n, uintptr_t x = 0) {
     return forward_versions()[version].why_not({p, n, reinterpret_cast<const float*>(x), nullptr, nullptr, nullptr, nullptr, nullptr});

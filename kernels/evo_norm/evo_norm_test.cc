@@ -25,7 +25,7 @@ TEST(EvoNormRef, HandComputed) {
   EXPECT_DOUBLE_EQ(y[1], log3 * 0.75 / std::sqrt(2.0) - 1);  // sigmoid(ln 3) = 3 / 4
 }
 
-TEST(EvoNormRef, GradientsAreCentralDifferences) {
+TEST(EvoNormRef, GradientsMatchCentralDifferences) {
   for (const Problem& p : {Problem{.pixels = 3, .c = 6, .groups = 2}, Problem{.pixels = 4, .c = 3, .groups = 3}}) {
     const int64_t n = 2, size = n * p.pixels * p.c;
     auto x = normals<double>(size, 1), gamma = normals<double>(p.c, 2), beta = normals<double>(p.c, 3);
@@ -92,7 +92,7 @@ TEST(EvoNormHost, LargeMeansAndWideSpreads) {
   expect_host({{64, 8, 2}, 1, 0, 1e-3});  // variance comparable to eps
 }
 
-TEST(EvoNormHost, FarFromZeroTheSigmoidEnds) {
+TEST(EvoNormHost, TheSigmoidSaturates) {
   const Case at{{2, 4, 4}};
   Expected e(at);
   e.x = {-200, -90, 90, 200, 0, 0, 0, 0};
@@ -113,7 +113,7 @@ TEST(EvoNormHost, NanStaysInItsGroup) {
   EXPECT_TRUE(std::isnan(got.rstd.span()[0]) && !std::isnan(got.rstd.span()[1]));
 }
 
-TEST(EvoNormHost, DxMayBeDy) {
+TEST(EvoNormHost, DxMayAliasDy) {
   const Case at{{21, 20, 2}, 4};
   Expected e(at);
   const OnHost whole(at, e);
@@ -127,7 +127,7 @@ TEST(EvoNormHost, DxMayBeDy) {
   EXPECT_TRUE(same_bits(gradient, whole.dx.span())) << "without the parameters' gradients";
 }
 
-TEST(EvoNorm, SaysWhatItRefuses) {
+TEST(EvoNorm, RejectsInvalidArguments) {
   EXPECT_EQ(refusal([] { check({.pixels = 0, .c = 4, .groups = 2}); }),
             "EvoNorm of 0 pixels, 4 channels, 2 groups: sizes must be positive");
   EXPECT_EQ(refusal([] { check({.pixels = 4, .c = 5, .groups = 2}); }), "EvoNorm: 5 channels are not divisible by 2 groups");

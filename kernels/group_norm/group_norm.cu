@@ -33,8 +33,8 @@ namespace {
 
 // --- unfused passes, and the last step of the parameter gradients ------------------------------------------------------
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_sum_over_samples_kernel(Backward a, const float* partial) {
-  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMostThreads + threadIdx.x;  // channels of dbeta, then those of dgamma
+__global__ void __launch_bounds__(kMaxThreads) group_norm_sum_over_samples_kernel(Backward a, const float* partial) {
+  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMaxThreads + threadIdx.x;  // channels of dbeta, then those of dgamma
   if (i >= 2 * c) return;
   const bool is_gamma = i >= c;
   float* const to = is_gamma ? a.dgamma + (i - c) : a.dbeta + i;
@@ -50,13 +50,13 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_sum_over_samples_kern
 void add_and_relu(const Forward& a, device::Stream stream) {
   device::add_and_relu(a.size(), a.y, a.problem.add ? a.residual : nullptr, a.problem.relu, stream);
 }
-const float* passed_gradient(const Backward& a, device::Stream stream) {
-  return device::passed_gradient(a.size(), a.problem.relu ? a.y : nullptr, a.dy, a.wants_residual() ? a.dresidual : nullptr, a.dx, stream);
+const float* masked_gradient(const Backward& a, device::Stream stream) {
+  return device::masked_gradient(a.size(), a.problem.relu ? a.y : nullptr, a.dy, a.wants_residual() ? a.dresidual : nullptr, a.dx, stream);
 }
 
 void sum_over_samples(const Backward& a, const float* partial, device::Stream stream) {
-  const auto grid = static_cast<unsigned>(ceil_div(2 * a.problem.c, kMostThreads));
-  group_norm_sum_over_samples_kernel<<<grid, kMostThreads, 0, stream>>>(a, partial);
+  const auto grid = static_cast<unsigned>(ceil_div(2 * a.problem.c, kMaxThreads));
+  group_norm_sum_over_samples_kernel<<<grid, kMaxThreads, 0, stream>>>(a, partial);
   CUDA_LAUNCHED(group_norm_sum_over_samples_kernel);
 }
 
@@ -68,7 +68,7 @@ struct Rows {
   int columns, rows, column, row;  // row may be `rows`: such a thread has no elements
   __device__ explicit Rows(const Shape& shape)
       : k(shape.packs), channel(blockIdx.x * k), base(blockIdx.y * shape.pixels * shape.c + channel),
-        columns(static_cast<int>(min(k, int64_t{kMostThreads}))), rows(kMostThreads / columns), column(threadIdx.x % columns),
+        columns(static_cast<int>(min(k, int64_t{kMaxThreads}))), rows(kMaxThreads / columns), column(threadIdx.x % columns),
         row(threadIdx.x / columns) {}
 };
 
@@ -94,12 +94,12 @@ __device__ void for_elements(const Shape& shape, const Rows& at, Visit visit) {
   if (at.row < at.rows) for_channels(at, [&](int64_t j) { for_pixels(shape, at, j, visit); });
 }
 
-// Sums over the block into thread 0. `tree` has kMostThreads elements and must not be reused.
+// Sums over the block into thread 0. `tree` has kMaxThreads elements and must not be reused.
 template <class T>
 __device__ T sum_over_block(const T& value, T* tree) {
   tree[threadIdx.x] = value;
 #pragma unroll
-  for (int half = kMostThreads / 2; half > 0; half /= 2) {
+  for (int half = kMaxThreads / 2; half > 0; half /= 2) {
     __syncthreads();  // entries below 2 * half are complete
     if (threadIdx.x < half) tree[threadIdx.x].merge(tree[threadIdx.x + half]);
   }
@@ -114,8 +114,8 @@ __device__ T from_thread_0(T* shared, Value value) {
   return *shared;
 }
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_forward_v1_kernel(Forward a, Shape shape) {
-  __shared__ Sums<1> sums[kMostThreads], squares[kMostThreads];
+__global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v1_kernel(Forward a, Shape shape) {
+  __shared__ Sums<1> sums[kMaxThreads], squares[kMaxThreads];
   __shared__ float shared_mean;
   __shared__ Statistics shared_statistics;
   const Rows at(shape);
@@ -160,7 +160,7 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
     // No barrier between iterations: the loop repeats only if there is a single row, and then threads share no data.
     tree[threadIdx.x] = own;
 #pragma unroll
-    for (int half = kMostThreads / 2; half > 0; half /= 2) {
+    for (int half = kMaxThreads / 2; half > 0; half /= 2) {
       __syncthreads();  // the rows below 2 * half are complete
       if (at.row < half && at.row + half < at.rows) tree[threadIdx.x].merge(tree[threadIdx.x + half * at.columns]);
     }
@@ -169,8 +169,8 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
 }
 
 // g is dy masked by the ReLU and may alias dx. `partial` is [2, n, c] or null.
-__global__ void __launch_bounds__(kMostThreads) group_norm_backward_v1_kernel(Backward a, Shape shape, const float* g, float* partial) {
-  __shared__ Sums<2> channels[kMostThreads], groups[kMostThreads];
+__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v1_kernel(Backward a, Shape shape, const float* g, float* partial) {
+  __shared__ Sums<2> channels[kMaxThreads], groups[kMaxThreads];
   __shared__ GradientMeans shared_means;
   const Rows at(shape);
   const int64_t group = blockIdx.y * a.problem.groups + blockIdx.x, sample = blockIdx.y * shape.c;
@@ -209,7 +209,7 @@ __device__ void keep(const Forward& a, const Place<N>& at, const Statistics& sta
 
 // Shared memory of statistics_of_moments().
 struct MomentsScratch {
-  Moments slots[kMostWarps];
+  Moments slots[kMaxWarps];
   Statistics result;
 };
 
@@ -266,7 +266,7 @@ __device__ void backward_in_memory(const Backward& a, const Shape& shape, const 
   store_dx(a, shape, at, mean, rstd, gradient_means(a, shape, at, mean, rstd, partial, scratch, load), load);
 }
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_forward_v2_kernel(Forward a, Shape shape) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v2_kernel(Forward a, Shape shape) {
   __shared__ MomentsScratch scratch;
   const Place<1> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
   const float pivot = a.x[at.base];
@@ -277,7 +277,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_forward_v2_kernel(For
   store_y(a, shape, at, statistics, [&](int64_t p, int64_t q) { return device::load<1>(a.x + at.offset(shape, p, q)); });
 }
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_backward_v2_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v2_kernel(Backward a, Shape shape, const float* g, float* partial) {
   __shared__ GradientScratch<1> scratch;
   backward_in_memory(a, shape, Place<1>(shape, a.problem.groups, blockIdx.y, blockIdx.x), g, partial, scratch);
 }
@@ -289,7 +289,7 @@ __device__ Place<4> place(const Shape& shape, const Problem& problem, unsigned i
   return {shape, groups, sample, item - sample * groups};
 }
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_forward_v3_kernel(Forward a, Shape shape) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v3_kernel(Forward a, Shape shape) {
   __shared__ MomentsScratch scratch;
   const auto items = static_cast<unsigned>(a.n * a.problem.groups);
   unsigned item = blockIdx.x;
@@ -304,7 +304,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_forward_v3_kernel(For
   } while ((item += gridDim.x) < items);
 }
 
-__global__ void __launch_bounds__(kMostThreads) group_norm_backward_v3_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v3_kernel(Backward a, Shape shape, const float* g, float* partial) {
   __shared__ GradientScratch<4> scratch;
   const auto items = static_cast<unsigned>(a.n * a.problem.groups);
   unsigned item = blockIdx.x;
@@ -314,7 +314,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_backward_v3_kernel(Ba
 
 // Shared memory of statistics_of_slots().
 struct StatisticsScratch {
-  Sums<1> slots[kMostWarps];
+  Sums<1> slots[kMaxWarps];
   float mean;
   Statistics result;
 };
@@ -347,7 +347,7 @@ __device__ Statistics statistics_of_slots(const Forward& a, const float4* group,
 }
 
 template <int version>
-__global__ void __launch_bounds__(kMostThreads) group_norm_forward_kept_kernel(Forward a, Shape shape) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_forward_kept_kernel(Forward a, Shape shape) {
   extern __shared__ float4 group[];  // x
   __shared__ StatisticsScratch scratch;
   const Place<4> at(shape, a.problem.groups, blockIdx.y, blockIdx.x);
@@ -360,7 +360,7 @@ __global__ void __launch_bounds__(kMostThreads) group_norm_forward_kept_kernel(F
 
 // v5: g is dy.
 template <int version>
-__global__ void __launch_bounds__(kMostThreads) group_norm_backward_kept_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_kept_kernel(Backward a, Shape shape, const float* g, float* partial) {
   extern __shared__ float4 group[];  // x, then g, which v5 masks in place
   __shared__ GradientScratch<4> scratch;
   float4* const group_g = group + shape.pixels * shape.packs;
@@ -398,12 +398,12 @@ void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, i
              const Parameters&... parameters) {
   dim3 grid(static_cast<unsigned>(problem.groups), static_cast<unsigned>(n));
   int bytes = 0;
-  if constexpr (version == 3) grid = dim3(static_cast<unsigned>(min(min(n * problem.groups, kBlocks), device::most_striding_blocks)));
+  if constexpr (version == 3) grid = dim3(static_cast<unsigned>(min(min(n * problem.groups, kBlocks), device::max_grid_stride_blocks)));
   if constexpr (version >= 4) {
     bytes = static_cast<int>(shape.pixels * shape.packs * arrays * static_cast<int64_t>(sizeof(float4)));
     CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
   }
-  kernel<<<grid, version == 1 ? kMostThreads : threads_for(shape), bytes, stream>>>(parameters...);
+  kernel<<<grid, version == 1 ? kMaxThreads : threads_for(shape), bytes, stream>>>(parameters...);
   CUDA_LAUNCHED(group_norm_kernel);
 }
 
@@ -427,7 +427,7 @@ template <int version>
 void launch(const Backward& arguments, void* workspace, device::Stream stream) {
   const Backward a = without_unused(arguments);
   const Shape shape = shape_of(a.problem, version < 3 ? 1 : 4);
-  const float* const g = version < 5 ? passed_gradient(a, stream) : a.dy;
+  const float* const g = version < 5 ? masked_gradient(a, stream) : a.dy;
   float* const partial = a.dgamma ? static_cast<float*>(workspace) : nullptr;  // the samples' sums, [2, n, c]
   enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial);
   if (partial) sum_over_samples(a, partial, stream);

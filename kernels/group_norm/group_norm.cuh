@@ -9,13 +9,13 @@
 
 namespace skewbench::group_norm {
 
-using device::kMostWarps;
+using device::kMaxWarps;
 using device::kWarp;
 using device::Moments;
 using device::Pack;
 using device::Sums;
 
-inline constexpr int kMostThreads = kMostWarps * kWarp;  // per block; eight blocks fill an SM and hide each other's barriers
+inline constexpr int kMaxThreads = kMaxWarps * kWarp;  // per block; eight blocks fill an SM and hide each other's barriers
 
 /// Nulls the pointers that the problem's flags disable, since kernels test only the pointers.
 inline Forward without_unused(Forward a) {
@@ -49,7 +49,7 @@ inline Shape shape_of(const Problem& problem, int n) {
 
 /// Block size for this shape: whole warps, but no more than have work.
 inline int threads_for(const Shape& shape) {
-  if (shape.pixels >= kMostThreads / shape.columns) return kMostThreads;
+  if (shape.pixels >= kMaxThreads / shape.columns) return kMaxThreads;
   return static_cast<int>(ceil_div(shape.pixels * shape.columns, kWarp)) * kWarp;
 }
 
@@ -145,7 +145,7 @@ struct Element {
 /// Shared memory of gradient_means().
 template <int N>
 struct GradientScratch {
-  Sums<2 * N> slots[kMostThreads];
+  Sums<2 * N> slots[kMaxThreads];
   GradientMeans means;
 };
 

@@ -40,7 +40,7 @@ std::vector<Case> all_cases() {
   }
   all.push_back({problem(64, 8, 2), 1, 0, 1e-3});  // variance comparable to eps
   all.push_back({problem(64, 6, 2), 1, 0, 1e-3});
-  for (int64_t drawn = 0; drawn < test_arrays::drawn_cases(4, 200); ++drawn) {
+  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
     test_arrays::Draw draw(drawn);
     const int64_t groups = draw.from(1, 5), k = draw.from(0, 1) ? 4 * draw.from(1, 40) : draw.from(1, 150);
     all.push_back({problem(draw.from(1, 300 / groups), groups * k, groups, static_cast<int>(draw.from(0, 7))), draw.from(1, 3)});
@@ -120,7 +120,7 @@ TEST_P(GroupNormCudaForward, NanStaysInItsGroupAndPassesTheRelu) {
   EXPECT_TRUE(std::isnan(rstd[0]) && !std::isnan(rstd[1]));
 }
 
-TEST_P(GroupNormCudaForward, YMayBeXOrTheResidualAndRunsAreAlike) {
+TEST_P(GroupNormCudaForward, InPlaceAndDeterministic) {
   NEEDS_DEVICE();
   const Case at{problem(150, 24, 2, 7), 2};
   const Expected e(at);
@@ -185,7 +185,7 @@ TEST_P(GroupNormCudaBackward, SumsOfIntegersAreExact) {
   EXPECT_TRUE(test_arrays::same_numbers(on.get(on.a.dbeta), e.dbeta));
 }
 
-TEST_P(GroupNormCudaBackward, DxOrDresidualMayBeDyAndRunsAreAlike) {
+TEST_P(GroupNormCudaBackward, InPlaceAndDeterministic) {
   NEEDS_DEVICE();
   for (const int flags : {1, 3, 5, 7}) {
     const Case at{problem(35, 24, 2, flags), 2};
@@ -208,7 +208,7 @@ TEST_P(GroupNormCudaBackward, DxOrDresidualMayBeDyAndRunsAreAlike) {
   }
 }
 
-TEST_P(GroupNormCudaBackward, WhatIsNotWantedIsNotWritten) {
+TEST_P(GroupNormCudaBackward, UnrequestedOutputsAreNotWritten) {
   NEEDS_DEVICE();
   const Case at{problem(35, 24, 2, 7), 2};
   const Expected e(at);
@@ -251,7 +251,7 @@ TEST(GroupNormCuda, PassesStrideOverMoreElementsThanTheGridHasThreads) {
   }
 }
 
-TEST(GroupNormCuda, MoreGroupsThanTheGridThatStaysHasBlocks) {
+TEST(GroupNormCuda, MoreGroupsThanPersistentBlocks) {
   NEEDS_DEVICE();
   const FewBlocks few(3);
   for (const Case& at : {Case{problem(1, 20, 5), 2}, Case{problem(50, 40, 5), 3}, Case{problem(9, 132 * 3, 3), 2}})
@@ -264,7 +264,7 @@ TEST(GroupNormCuda, TheLargestGroupThatFitsIntoSharedMemory) {
   EXPECT_TRUE(expect_backward(backward_versions()[4], {problem(2880, 4, 1)}));
 }
 
-TEST(GroupNormCudaRefusals, SayWhatAndWhy) {
+TEST(GroupNormCudaRefusals, MessagesGiveTheReason) {
   const auto forward = [](int version, const Problem& p, int64_t n = 2) {
     return forward_versions()[static_cast<std::size_t>(version - 1)].why_not({p, n, {}, {}, {}, {}, {}, {}, {}});
   };

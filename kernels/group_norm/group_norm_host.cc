@@ -24,7 +24,7 @@ using lanes::store;
 constexpr int64_t kLanes = lanes::kWidth;
 using Lanes = lanes::Float<lanes::kWidth>;
 // The sums and per-block constants must fit into 32 registers with AVX-512, and 16 without.
-constexpr int kMostBlocks = lanes::kHasAvx512 ? 4 : 2;
+constexpr int kMaxBlocks = lanes::kHasAvx512 ? 4 : 2;
 constexpr int kSumsInFlight = lanes::kHasAvx512 ? 8 : 4;
 
 // Row geometry, and the channel and group of each lane.
@@ -50,7 +50,7 @@ template <class Body>
 void for_blocks(const Rows& rows, Body body) {
   const int64_t blocks = rows.width / kLanes;
   int64_t first = 0;
-  if constexpr (kMostBlocks == 4)
+  if constexpr (kMaxBlocks == 4)
     for (; first + 4 <= blocks; first += 4) body(std::integral_constant<int, 4>(), first);
   for (; first + 2 <= blocks; first += 2) body(std::integral_constant<int, 2>(), first);
   for (; first < blocks; ++first) body(std::integral_constant<int, 1>(), first);

@@ -22,7 +22,7 @@ TEST(GroupNorm, HandComputed) {
   EXPECT_EQ(std::vector<double>(y, y + 4), (std::vector<double>{0, 2, 5, 0}));  // relu(-1 + .5), 1 + 1, 5, relu(-5)
 }
 
-TEST(GroupNorm, GradientsAreCentralDifferences) {
+TEST(GroupNorm, GradientsMatchCentralDifferences) {
   for (int flags = 0; flags < 8; ++flags) {
     const Problem p = problem(3, 6, 2, flags);
     auto x = normals<double>(36, 1), residual = normals<double>(36, 2), gamma = normals<double>(6, 3), beta = normals<double>(6, 4);
@@ -117,9 +117,9 @@ TEST(GroupNorm, OutputsMayOverwriteInputs) {
                         dgamma.data(), dbeta.data()});
     };
     backward(dy.data(), other.data());
-    EXPECT_TRUE(same_bits(dy, apart.dx.span())) << "dx over dy";
+    EXPECT_TRUE(same_bits(dy, apart.dx.span())) << "dx aliases dy";
     backward(other.data(), dy.data());
-    EXPECT_TRUE(same_bits(other, apart.dx.span())) << "dresidual over dy";
+    EXPECT_TRUE(same_bits(other, apart.dx.span())) << "dresidual aliases dy";
   }
 }
 
@@ -130,7 +130,7 @@ TEST(GroupNorm, SameInputSameBits) {
   EXPECT_TRUE(same_bits(a.y.span(), b.y.span()) && same_bits(a.dx.span(), b.dx.span()) && same_bits(a.dgamma.span(), b.dgamma.span()));
 }
 
-TEST(GroupNorm, RefusesChannelsThatDoNotDivide) {
+TEST(GroupNorm, RejectsChannelsThatDoNotDivide) {
   EXPECT_THROW(check({.pixels = 4, .c = 5, .groups = 2}), Error);
   EXPECT_THROW(check({.pixels = 0, .c = 4, .groups = 2}), Error);
   EXPECT_THROW(check({.pixels = 4, .c = 4, .groups = 2, .eps = 0}), Error);

@@ -5,8 +5,8 @@
 namespace skewbench::group_norm {
 namespace {
 
-using device::kMostBlocks;
-using device::kMostBlocksY;
+using device::kMaxBlocks;
+using device::kMaxBlocksY;
 
 std::string check_sizes(const Problem& p, int64_t n) {
   if (n < 1 || p.pixels < 1 || p.c < 1 || p.groups < 1)
@@ -19,15 +19,15 @@ std::string check_sizes(const Problem& p, int64_t n) {
 }
 
 std::string check_blocks(const Problem& p, int64_t n) {
-  if (n > kMostBlocksY) return fmt::format("{} samples are more than a grid's {} rows of blocks", n, kMostBlocksY);
-  if (p.groups > kMostBlocks) return fmt::format("{} groups are more than the {} blocks of a grid's row", p.groups, kMostBlocks);
+  if (n > kMaxBlocksY) return fmt::format("{} samples are more than a grid's {} rows of blocks", n, kMaxBlocksY);
+  if (p.groups > kMaxBlocks) return fmt::format("{} groups are more than the {} blocks of a grid's row", p.groups, kMaxBlocks);
   return "";
 }
 
 // v3 uses one index for the groups of all samples.
 std::string check_items(const Problem& p, int64_t n) {
-  if (product({n, p.groups}) <= kMostBlocks) return "";
-  return fmt::format("{} samples of {} groups are more than {} groups in all", n, p.groups, kMostBlocks);
+  if (product({n, p.groups}) <= kMaxBlocks) return "";
+  return fmt::format("{} samples of {} groups are more than {} groups in all", n, p.groups, kMaxBlocks);
 }
 
 std::string check_quads(const Problem& p, std::initializer_list<const void*> pointers) {

@@ -21,7 +21,7 @@ const Case kCases[] = {{1, 1, 1},    {45, 38, 43}, {5, 3, 7},   {17, 16, 15}, {8
 
 std::vector<Case> cases() {
   std::vector<Case> list(std::begin(kCases), std::end(kCases));
-  for (int64_t i = 0; i < test_arrays::drawn_cases(2, 100); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(2, 100); ++i) {
     test_arrays::Draw draw(i);
     list.push_back({draw.from(1, 140), draw.from(1, 140), draw.from(1, 140)});
   }
@@ -41,7 +41,7 @@ const bool kAdded[] = {add_tests("LinearForward", forward_versions(), kShapes, {
                        add_tests("LinearBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy, &Inputs::filter}),
                        add_tests("LinearBackwardWeights", backward_weights_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
 
-TEST(LinearCuda, DefaultsAreAccurateAndTakeWhatOthersRefuse) {
+TEST(LinearCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;
   float y = 0;
   EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{64, 10}, 8, &x, &x, nullptr, &y}).idea, "async_copies");
@@ -51,7 +51,7 @@ TEST(LinearCuda, DefaultsAreAccurateAndTakeWhatOthersRefuse) {
   EXPECT_STREQ(device::preferred_version(forward_versions(), Forward{{1, 1}, int64_t{1} << 40, &x, &x, nullptr, &y}).idea, "direct");
 }
 
-TEST(LinearCuda, Refusals) {
+TEST(LinearCuda, RejectsInvalidArguments) {
   const float x = 0;
   float y = 0;
   const auto why_not = [&](const Problem& problem, int64_t n, const char* idea = "async_copies") {
@@ -64,8 +64,8 @@ TEST(LinearCuda, Refusals) {
   EXPECT_EQ(why_not({1, 1}, int64_t{1} << 37), "n=137438953472 c=1 k=1: 2147483648 blocks, a grid has 2147483647 at most");
   EXPECT_EQ(why_not({1, 1}, (int64_t{1} << 37) - 64), "");
   EXPECT_EQ(why_not({1, 1}, int64_t{1} << 37, "direct"), "");
-  EXPECT_EQ(backward_input_versions()[0].why_not({{64, 10}, 1, nullptr, &x, &y}), "dy is 0x0, no address of floats");
-  EXPECT_EQ(backward_weights_versions()[1].why_not({{64, 10}, 1, &x, &x, nullptr, nullptr}), "dweights is 0x0, no address of floats");
+  EXPECT_EQ(backward_input_versions()[0].why_not({{64, 10}, 1, nullptr, &x, &y}), "dy is 0x0, not a valid float pointer");
+  EXPECT_EQ(backward_weights_versions()[1].why_not({{64, 10}, 1, &x, &x, nullptr, nullptr}), "dweights is 0x0, not a valid float pointer");
 }
 
 }  // namespace

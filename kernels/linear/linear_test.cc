@@ -31,7 +31,7 @@ TEST(LinearRef, HandComputed) {
   EXPECT_TRUE(same_bits(dbias, want_dbias));
 }
 
-TEST(LinearRef, GradientsAreCentralDifferences) {
+TEST(LinearRef, GradientsMatchCentralDifferences) {
   const Problem problem{5, 3};
   const int64_t n = 4;
   auto x = normals<double>(n * 5, 0), weights = normals<double>(15, 1), bias = normals<double>(3, 2);
@@ -101,7 +101,7 @@ TEST_P(LinearHost, ExactOnIntegers) {
     EXPECT_TRUE(same_numbers((got.*member).span(), (want.*member).span()));
 }
 
-TEST_P(LinearHost, WithinBoundOnRandomNumbersAndTwiceTheSame) {
+TEST_P(LinearHost, WithinBoundAndDeterministic) {
   const Case at = GetParam();
   const Inputs in{normals<float>(at.n * at.c, 0), normals<float>(at.c * at.k, 1), normals<float>(at.k, 2), normals<float>(at.n * at.k, 3)};
   const Inputs absolute{magnitudes(in.x), magnitudes(in.weights), magnitudes(in.bias), magnitudes(in.dy)};
@@ -126,14 +126,14 @@ TEST_P(LinearHost, ReluAndNoBias) {
   EXPECT_TRUE(same_numbers(got.dweights.span(), want.dweights.span()));
 }
 
-TEST(LinearHostUse, NaNArrives) {
+TEST(LinearHostUse, PropagatesNan) {
   const float x[] = {1, std::nanf(""), 1}, weights[] = {1, 1, 1, 1, 1, 1};
   float y[2];
   run_host(Forward{{3, 2}, 1, x, weights, nullptr, y, true});
   EXPECT_TRUE(std::isnan(y[0]) && std::isnan(y[1]));
 }
 
-TEST(LinearRefusals, SayWhatAndWhy) {
+TEST(LinearRefusals, MessagesGiveTheReason) {
   float values[4] = {};
   EXPECT_EQ(refusal([&] { run_host(Forward{{0, 3}, 1, values, values, values, values}); }),
             "linear: c=0 and k=3 must be positive and below 2^31");

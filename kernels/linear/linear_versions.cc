@@ -7,7 +7,7 @@ namespace skewbench::linear {
 namespace {
 
 std::string check(const Problem& problem, int64_t n, std::initializer_list<device::Named> arrays) {
-  if (std::string reason = device::objection_of([&] { problem.validate(); }); !reason.empty()) return reason;
+  if (std::string reason = device::error_message_of([&] { problem.validate(); }); !reason.empty()) return reason;
   if (n < 1) return fmt::format("batch size {} must be positive", n);
   // The factor 4096 leaves room for the element size and for the workspace of a split product and the bias gradient.
   if (product({4096, n, problem.c}) < 0 || product({4096, n, problem.k}) < 0)
@@ -24,8 +24,8 @@ std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
   const int64_t blocks = plan(a, gemm::kTileSize).blocks();
-  return blocks > device::kMostBlocks
-             ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.c, a.problem.k, blocks, device::kMostBlocks)
+  return blocks > device::kMaxBlocks
+             ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.c, a.problem.k, blocks, device::kMaxBlocks)
              : "";
 }
 

@@ -30,7 +30,7 @@ std::vector<Problem> problems() {
       for (const Form form : {kAcross, kWithin}) list.push_back({h, w, c, size, 0.7f, 0.75f, form});
   for (const float beta : {0.5f, 1.0f, 2.0f})
     for (const Form form : {kAcross, kWithin}) list.push_back({3, 3, 8, 3, 0.7f, beta, form});
-  for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
     test_arrays::Draw draw(i);
     list.push_back(
         {draw.from(1, 9), draw.from(1, 9), draw.from(1, 24), 2 * draw.from(0, 4) + 1, 0.9f, 0.75f, draw.from(0, 1) ? kAcross : kWithin});
@@ -150,7 +150,7 @@ TEST_P(ResponseNormCudaBackward, EqualsTheReference) {
   EXPECT_GT(taken, 10);
 }
 
-TEST(ResponseNormCuda, Refusals) {
+TEST(ResponseNormCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
   const auto refused = [&](std::size_t version, const Problem& p, int64_t n, const float* x) {

@@ -31,7 +31,7 @@ TEST(LocalResponseNorm, HandComputedWithinAChannel) {
   EXPECT_NEAR(y[3], 20.0 / 1401, 1e-16);
 }
 
-TEST(LocalResponseNorm, GradientsAreCentralDifferences) {
+TEST(LocalResponseNorm, GradientsMatchCentralDifferences) {
   for (Form form : {Form::across_channels, Form::within_channel}) {
     const Problem problem{.h = 3, .w = 4, .c = 5, .size = 3, .alpha = 0.7f, .beta = 0.75f, .form = form};
     auto x = normals<double>(120, 1);
@@ -81,7 +81,7 @@ TEST(LocalResponseNorm, HostAgainstReference) {
             expect_host_matches({.h = h, .w = h + 2, .c = c, .size = size, .alpha = 0.7f, .beta = beta, .form = form}, 2);
 }
 
-TEST(LocalResponseNorm, RefusesAnEvenSize) {
+TEST(LocalResponseNorm, RejectsAnEvenSize) {
   EXPECT_THROW(check({.h = 2, .w = 2, .c = 2, .size = 2}), Error);
   EXPECT_THROW(check({.h = 0, .w = 2, .c = 2}), Error);
   EXPECT_NO_THROW(check({.h = 2, .w = 2, .c = 2, .size = 5}));

@@ -17,7 +17,7 @@ namespace skewbench::mix {
 namespace {
 
 constexpr int kBlock = 256;
-constexpr double kBefore = -0.0;  // initial sum: fma(w, x, -0) is exactly w * x, even if that is -0
+constexpr double kInitialSum = -0.0;  // initial sum: fma(w, x, -0) is exactly w * x, even if that is -0
 
 // The inputs of one launch. Kernel parameters are in constant memory, and all threads index the same input.
 template <class T>
@@ -40,7 +40,7 @@ __global__ void mix_v1_kernel(const __grid_constant__ Group<T> g) {
   const auto x = [&](int k) { return g.inputs[k].data[i * g.inputs[k].stride]; };
   const int input_count = g.input_count;
   __builtin_assume(input_count > 0);  // removes the loop's entry check
-  T sum = g.so_far ? g.so_far[i] : T(kBefore);
+  T sum = g.so_far ? g.so_far[i] : T(kInitialSum);
   for (int k = 0; k < input_count; ++k) sum = fused(g.inputs[k].weight, x(k), sum);
   g.out[i * g.out_stride] = sum;
 }
@@ -80,7 +80,7 @@ template <class Of, class T>
 __device__ void mix_at(const Group<T>& g, int64_t i) {
   const int input_count = g.input_count;
   __builtin_assume(input_count > 0);  // removes the loop's entry check
-  Of sum = g.so_far ? Of::load(g.so_far + i) : Of::all(kBefore);
+  Of sum = g.so_far ? Of::load(g.so_far + i) : Of::all(kInitialSum);
 #pragma unroll 1
   for (int k = 0; k < input_count; ++k) sum.add(g.inputs[k].weight, Of::load(g.inputs[k].data + i));
   sum.store(g.out + i);

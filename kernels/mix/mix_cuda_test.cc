@@ -81,7 +81,7 @@ std::vector<Case> cases() {
   list.push_back({130, 21, {1}, 1, 0, 3});       // out aliases an input of the first launch,
   list.push_back({130, 21, {1}, 1, 0, 100});     // of the second,
   list.push_back({130, 21, {2, 1}, 1, 0, 129});  // and of the last
-  for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
     test_arrays::Draw draw(i);
     list.push_back({draw.from(1, 20), draw.from(1, 600), {draw.from(1, 2), draw.from(1, 3)}, draw.from(1, 2), draw.from(0, 1)});
   }
@@ -113,13 +113,13 @@ TEST_P(MixCudaDouble, EqualsTheReferenceToTheBit) {
   expect_reference(GetParam());
 }
 
-TEST(MixCudaCalls, NoElementsAreNoError) {
+TEST(MixCudaCalls, AcceptsEmptyVectors) {
   NEEDS_DEVICE();
   const Input<float> input{nullptr, 1, 1};
   for (const auto& version : mix_versions<float>()) run_version(version, "mix", Mix<float>{{&input, 1}, 0, nullptr, 1});
 }
 
-TEST(MixCudaCalls, Refusals) {
+TEST(MixCudaCalls, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
   const auto refused = [&](std::size_t version, std::vector<Input<float>> inputs, int64_t count, float* out, int64_t out_stride) {

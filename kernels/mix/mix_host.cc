@@ -20,10 +20,10 @@ constexpr std::size_t kGroup = 5;          // inputs added at a time: a worker a
 template <class T>
 constexpr int64_t kBlock = kBlockBytes / sizeof(T);
 
-/// sum = weighted sum of the first N inputs. With `past_caches`, uses non-temporal stores, which neither read `sum` first nor evict cached
-/// data. `sum` must then be 16-byte aligned.
+/// sum = weighted sum of the first N inputs. With `non_temporal`, the stores neither read `sum` first nor evict cached data.
+/// `sum` must then be 16-byte aligned.
 template <std::size_t N, class T>
-void add(const T* const* inputs, const T* weights, int64_t count, T* sum, bool past_caches) {
+void add(const T* const* inputs, const T* weights, int64_t count, T* sum, bool non_temporal) {
   const T* x[N];
   T w[N];
   std::copy_n(inputs, N, x);
@@ -36,7 +36,7 @@ void add(const T* const* inputs, const T* weights, int64_t count, T* sum, bool p
   int64_t begin = 0;
 #ifdef __SSE2__
   constexpr int64_t kLine = kAlignment / sizeof(T);
-  for (; past_caches && begin + kLine <= count; begin += kLine) {
+  for (; non_temporal && begin + kLine <= count; begin += kLine) {
     alignas(kAlignment) T line[kLine];  // in registers
 #pragma omp simd
     for (int64_t i = 0; i < kLine; ++i) line[i] = element(begin + i);
@@ -58,7 +58,7 @@ const T* gather(const T* from, int64_t stride, int64_t count, T* to) {
 }
 
 template <class T>
-void mix_block(std::span<const Input<T>> inputs, int64_t begin, int64_t count, T* out, int64_t out_stride, bool past_caches) {
+void mix_block(std::span<const Input<T>> inputs, int64_t begin, int64_t count, T* out, int64_t out_stride, bool non_temporal) {
   constexpr void (*kAdd[])(const T* const*, const T*, int64_t, T*, bool) = {add<1, T>, add<2, T>, add<3, T>, add<4, T>, add<5, T>};
   static_assert(std::size(kAdd) == kGroup);
   alignas(64) T sum[kBlock<T>], gathered[kGroup][kBlock<T>];
@@ -72,7 +72,7 @@ void mix_block(std::span<const Input<T>> inputs, int64_t begin, int64_t count, T
     const bool is_last = &input == &inputs.back();
     if (n < kGroup && !is_last) continue;
     const bool is_result = is_last && out_stride == 1;
-    kAdd[n - 1](x, w, count, is_result ? out + begin : sum, is_result && past_caches);
+    kAdd[n - 1](x, w, count, is_result ? out + begin : sum, is_result && non_temporal);
     x[0] = sum;  // weight 1, which is exact
     w[0] = n = 1;
   }
@@ -84,14 +84,14 @@ void mix_block(std::span<const Input<T>> inputs, int64_t begin, int64_t count, T
 template <class T>
 void mix_host(std::span<const Sum<T>> sums, int64_t count, int64_t out_stride) {
   for (const Sum<T>& sum : sums) check(sum.inputs, count, out_stride);
-  const bool past_caches = std::ssize(sums) * count * static_cast<int64_t>(sizeof(T)) > kCachedBytes;
+  const bool non_temporal = std::ssize(sums) * count * static_cast<int64_t>(sizeof(T)) > kCachedBytes;
   for (int64_t begin = 0; begin < count; begin += kBlock<T>)
     for (const Sum<T>& sum : sums) {
       const bool is_aligned = reinterpret_cast<std::uintptr_t>(sum.out) % 16 == 0;
-      mix_block(sum.inputs, begin, std::min(kBlock<T>, count - begin), sum.out, out_stride, past_caches && is_aligned);
+      mix_block(sum.inputs, begin, std::min(kBlock<T>, count - begin), sum.out, out_stride, non_temporal && is_aligned);
     }
 #ifdef __SSE2__
-  if (past_caches) _mm_sfence();  // complete the stores before another process is signalled
+  if (non_temporal) _mm_sfence();  // complete the stores before another process is signalled
 #endif
 }
 

@@ -100,7 +100,7 @@ TEST(Mix, TheOutputMayBeAnyInput) {
 }
 
 // A ring of five. Each vector is in three sums, and the sums have different input counts.
-TEST(Mix, SumsFormedTogetherEqualThoseFormedAlone) {
+TEST(Mix, BatchedSumsEqualSeparateSums) {
   const int64_t count = 5003;
   std::vector<std::vector<float>> data;
   for (uint32_t k = 0; k < 5; ++k) data.push_back(draw<float>(2 * count, k));
@@ -120,7 +120,7 @@ TEST(Mix, SumsFormedTogetherEqualThoseFormedAlone) {
 }
 
 // Outputs too large for the cache use non-temporal stores. Covers all alignments and in-place sums.
-TEST(Mix, ManySumsFormedTogetherEqualTheReference) {
+TEST(Mix, LargeBatchedSumsMatchReference) {
   constexpr int64_t kCount = 1003;
   constexpr std::size_t kSums = 300;
   const std::vector<double> a = draw<double>(kCount, 0), b = draw<double>(kCount, 1);
@@ -138,7 +138,7 @@ TEST(Mix, ManySumsFormedTogetherEqualTheReference) {
   EXPECT_TRUE(compare_bits(got, want).ok);
 }
 
-TEST(Mix, RefusesWhatMakesNoSense) {
+TEST(Mix, RejectsInvalidArguments) {
   float x = 1;
   const Input<float> input{&x, 1, 1}, flat{&x, 0, 1};
   for (auto* version : {&run_ref<float>, &run_host<float>}) {

@@ -52,7 +52,7 @@ std::vector<Case> cases() {
                                    {1, 9, 9, 3},
                                    {1, 8, 12, 2}})
     result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // the window is ignored
-  for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
     test_arrays::Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), least = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
@@ -222,14 +222,14 @@ TEST(PoolingCuda, TheVendorsAverages) {
   EXPECT_GT(taken, 10);
 }
 
-TEST(PoolingCuda, BytesCountWhatTheWindowsSee) {
+TEST(PoolingCuda, BytesCountOnlyCoveredPixels) {
   // Windows of 2 with stride 3 cover indices 0, 1, 3, 4 out of 5 on both axes.
   EXPECT_EQ((Forward{{Kind::max, 5, 5, 7, 2, 3, 0, false}, 2, nullptr, nullptr, nullptr}.bytes_read()), 4 * 2 * 4 * 4 * 7);
   EXPECT_EQ((Forward{{Kind::max, 5, 6, 1, 3, 1, 1, false}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 30);
   EXPECT_EQ((Forward{{Kind::global_average, 5, 6, 2}, 1, nullptr, nullptr, nullptr}.bytes_read()), 4 * 60);
 }
 
-TEST(PoolingCuda, Refusals) {
+TEST(PoolingCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
   const Problem good{Kind::max, 4, 4, 4, 2, 2, 0, false};

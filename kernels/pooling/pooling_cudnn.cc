@@ -11,14 +11,14 @@ using PoolingDescriptor = device::Descriptor<cudnnPoolingDescriptor_t, cudnnCrea
 
 std::string why_not_cudnn(const Forward& a) {
   if (const std::string reason = device::why_no_cudnn(); !reason.empty()) return reason;
-  if (a.problem.kind == Kind::max) return "cuDNN keeps no winner of a maximum";
+  if (a.problem.kind == Kind::max) return "cuDNN does not store the argmax";
   if (const std::string reason = forward_versions()[0].why_not(a); !reason.empty()) return reason;
-  if (product({a.problem.h, a.problem.w, a.problem.c}) > device::kMostBlocks)
-    return fmt::format("an image of {} x {} x {} floats: cuDNN's strides are below 2^31", a.problem.h, a.problem.w, a.problem.c);
+  if (product({a.problem.h, a.problem.w, a.problem.c}) > device::kMaxBlocks)
+    return fmt::format("an image of {} x {} x {} floats: cuDNN needs strides below 2^31", a.problem.h, a.problem.w, a.problem.c);
   if (a.problem.kind == Kind::global_average) return "";
   Problem floor = a.problem;
   floor.ceil = false;
-  if (floor.p() != a.problem.p() || floor.q() != a.problem.q()) return "cuDNN has no last window that hangs over the image";
+  if (floor.p() != a.problem.p() || floor.q() != a.problem.q()) return "cuDNN does not support the partial last window of ceil mode";
   return "";
 }
 

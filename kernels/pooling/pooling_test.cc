@@ -61,7 +61,7 @@ TEST(PoolingRef, HandComputed) {
   for (float value : dx) EXPECT_EQ(value, 1);
 }
 
-TEST(PoolingRef, GradientsAreCentralDifferences) {
+TEST(PoolingRef, GradientsMatchCentralDifferences) {
   for (const Problem& problem : {Problem{kMax, 5, 6, 2, 3, 2, 1, true}, Problem{kAverage, 5, 6, 2, 3, 2, 1, true},
                                  Problem{kAverage, 4, 4, 3, 2, 1, 0, false}, Problem{kGlobal, 3, 4, 2}}) {
     auto x = normals<double>(problem.x_size(2), 0);  // values differ by far more than the step, so no kink is near
@@ -117,7 +117,7 @@ INSTANTIATE_TEST_SUITE_P(Shapes, PoolingHost, ::testing::ValuesIn(cases()), name
 
 std::vector<Case> drawn() {
   std::vector<Case> list;
-  for (int64_t i = 0; i < test_arrays::drawn_cases(8, 400); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(8, 400); ++i) {
     test_arrays::Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), smallest = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
@@ -175,7 +175,7 @@ TEST_P(PoolingHost, TiesGoToTheFirst) {
   }
 }
 
-TEST_P(PoolingHost, RandomNumbersAndTwiceTheSame) {
+TEST_P(PoolingHost, WithinBoundAndDeterministic) {
   const auto& [n, problem] = GetParam();
   const auto x = normals<float>(problem.x_size(n), 2), dy = normals<float>(problem.y_size(n), 3);
   const Outputs got = host_outputs(GetParam(), x, dy, 0), again = host_outputs(GetParam(), x, dy, 1),
@@ -219,7 +219,7 @@ TEST(PoolingHostUse, MinusInfinityIsAValueAndNoWorkspaceIsNeeded) {
   for (float value : y) EXPECT_EQ(value, low);
 }
 
-TEST(PoolingRefusals, SayWhatAndWhy) {
+TEST(PoolingRefusals, MessagesGiveTheReason) {
   float values[16] = {};
   auto make = [&](Problem problem) { return refusal([&] { run_host(Forward{problem, 1, values, values, nullptr}); }); };
   EXPECT_EQ(make({kMax, 0, 3, 1, 2, 1, 0, false}), "pooling: extents must be positive, got h=0 w=3 c=1");

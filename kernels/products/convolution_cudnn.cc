@@ -36,7 +36,7 @@ struct Operands {
   }
 };
 
-constexpr int kMostAlgorithms = 16;  // more than any direction has
+constexpr int kMaxAlgorithms = 16;  // more than any direction has
 
 /// An algorithm and the bytes of workspace that it needs for these operands.
 template <class Algorithm>
@@ -64,7 +64,7 @@ Chosen<Algorithm> choose(const char* what, std::initializer_list<Algorithm> sums
 /// Returns the algorithms listed by a cudnnGetConvolution*Algorithm_v7 call.
 template <class Performance, class Call>
 std::vector<Performance> listed(Call&& call) {
-  std::vector<Performance> offered(kMostAlgorithms);
+  std::vector<Performance> offered(kMaxAlgorithms);
   int count = 0;
   CUDNN_CALL(call(&count, offered.data()));
   offered.resize(static_cast<std::size_t>(count));
@@ -76,7 +76,7 @@ struct ForwardPlan : Operands {
   explicit ForwardPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionForwardAlgorithm_v7(on, x.get(), filter.get(), operation.get(), y.get(), kMostAlgorithms, count, offered);
+      return cudnnGetConvolutionForwardAlgorithm_v7(on, x.get(), filter.get(), operation.get(), y.get(), kMaxAlgorithms, count, offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
       return cudnnGetConvolutionForwardWorkspaceSize(on, x.get(), filter.get(), operation.get(), y.get(), algorithm, bytes);
@@ -93,7 +93,7 @@ struct InputPlan : Operands {
   explicit InputPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardDataAlgorithm_v7(on, filter.get(), y.get(), operation.get(), x.get(), kMostAlgorithms, count,
+      return cudnnGetConvolutionBackwardDataAlgorithm_v7(on, filter.get(), y.get(), operation.get(), x.get(), kMaxAlgorithms, count,
                                                          offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
@@ -109,7 +109,7 @@ struct FilterPlan : Operands {
   explicit FilterPlan(const ConvolutionShape& of) : Operands(of) {
     const cudnnHandle_t on = cudnn_on(nullptr);
     const auto list = [&](int* count, auto* offered) {
-      return cudnnGetConvolutionBackwardFilterAlgorithm_v7(on, x.get(), y.get(), operation.get(), filter.get(), kMostAlgorithms, count,
+      return cudnnGetConvolutionBackwardFilterAlgorithm_v7(on, x.get(), y.get(), operation.get(), filter.get(), kMaxAlgorithms, count,
                                                            offered);
     };
     const auto bytes_of = [&](auto algorithm, std::size_t* bytes) {
@@ -151,8 +151,8 @@ int64_t CudnnConvolution::workspace_bytes() const {
 
 std::string CudnnConvolution::why_not() const {
   for (const void* array : {left, right, bias, static_cast<const float*>(out), static_cast<const float*>(dbias)})
-    if (!is_aligned(array)) return fmt::format("cuDNN may read 16 bytes at once, and the address {} is no multiple of 16", array);
-  return objection_of([&] { (void)workspace_bytes(); });
+    if (!is_aligned(array)) return fmt::format("cuDNN may read 16 bytes at once, and the address {} is not a multiple of 16", array);
+  return error_message_of([&] { (void)workspace_bytes(); });
 }
 
 void CudnnConvolution::launch(void* workspace, Stream stream) const {

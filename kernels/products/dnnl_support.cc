@@ -29,12 +29,12 @@ std::string instruction_set() {
 const dnnl::engine& engine() {
   thread_local const bool is_limited = (omp_set_num_threads(1), true);
   static_cast<void>(is_limited);
-  static const dnnl::engine the_engine = checked("making the CPU engine", [] { return dnnl::engine(dnnl::engine::kind::cpu, 0); });
+  static const dnnl::engine the_engine = checked("creating the CPU engine", [] { return dnnl::engine(dnnl::engine::kind::cpu, 0); });
   return the_engine;
 }
 
 dnnl::stream& stream() {
-  thread_local dnnl::stream the_stream = checked("making a stream", [] { return dnnl::stream(engine()); });
+  thread_local dnnl::stream the_stream = checked("creating a stream", [] { return dnnl::stream(engine()); });
   return the_stream;
 }
 
@@ -65,7 +65,7 @@ Plan::Plan(dnnl::primitive primitive, const dnnl::memory::desc& scratchpad)
 }
 
 int Plan::bind(int dnnl_argument, const dnnl::memory::desc& desc) {
-  memories_.push_back(checked("making a memory object", [&] { return dnnl::memory(desc, engine(), DNNL_MEMORY_NONE); }));
+  memories_.push_back(checked("creating a memory object", [&] { return dnnl::memory(desc, engine(), DNNL_MEMORY_NONE); }));
   arguments_.push_back({dnnl_argument, memories_.back().get()});
   return static_cast<int>(memories_.size()) - 1 - first_;
 }

@@ -32,17 +32,17 @@ struct Plan {
 };
 
 /// Plans one grid for `parts` products of at most these extents. If there are too few tiles to fill a large GPU, splits the depth into
-/// pieces of at least kLeastSplitDepth. The plan does not depend on the device, so the summation order is the same everywhere.
+/// pieces of at least kMinSplitDepth. The plan does not depend on the device, so the summation order is the same everywhere.
 inline Plan plan(TileSize tile, int64_t rows, int64_t columns, int64_t depth, int64_t parts = 1) {
-  constexpr int64_t kWantedBlocks = 256;                 // two for each of the 108 to 132 multiprocessors of an A100 or H100
-  constexpr int64_t kLeastSplitDepth = 128;              // eight steps; smaller splits cost more to store and add than they save
-  constexpr int64_t kMostSplitDepth = int64_t{1} << 29;  // positions inside a split are ints
-  constexpr int64_t kStep = 16;                          // depth of a tile
+  constexpr int64_t kWantedBlocks = 256;                // two for each of the 108 to 132 multiprocessors of an A100 or H100
+  constexpr int64_t kMinSplitDepth = 128;               // eight steps; smaller splits cost more to store and add than they save
+  constexpr int64_t kMaxSplitDepth = int64_t{1} << 29;  // positions inside a split are ints
+  constexpr int64_t kStep = 16;                         // depth of a tile
   Plan result{ceil_div(rows, tile.rows), ceil_div(columns, tile.columns), parts, 1, 0};
-  const int64_t useful = depth / kLeastSplitDepth, wanted = ceil_div(kWantedBlocks, result.blocks());
+  const int64_t useful = depth / kMinSplitDepth, wanted = ceil_div(kWantedBlocks, result.blocks());
   const int64_t splits = useful < wanted ? useful : wanted;
   result.split_depth = round_up(ceil_div(depth, splits < 1 ? 1 : splits), kStep);
-  if (result.split_depth > kMostSplitDepth) result.split_depth = kMostSplitDepth;
+  if (result.split_depth > kMaxSplitDepth) result.split_depth = kMaxSplitDepth;
   result.splits = ceil_div(depth, result.split_depth);
   return result;
 }

@@ -13,7 +13,7 @@ namespace skewbench::quantize {
 using device::Pack;
 
 inline constexpr unsigned kWholeWarp = 0xFFFFFFFFu;
-inline constexpr int kWarpsOfBlock = kLanes / device::kWarp;  // upper bound; sizes the scratch array of tree_of_block
+inline constexpr int kWarpsPerBlock = kLanes / device::kWarp;  // upper bound; sizes the scratch array of tree_of_block
 
 // A thread handles a unit of kWidth adjacent values, 1 or 4. Four values share one 16-byte access and one Philox block.
 
@@ -127,7 +127,7 @@ __device__ T tree_of_warp(T value, Combine combine) {
 /// Reduces a block of whole warps in a balanced pairwise tree, counting missing warps as 0. Thread 0 gets the result. Reusing `of_warps`
 /// requires a barrier.
 template <class T, class Combine>
-__device__ T tree_of_block(T value, T (&of_warps)[kWarpsOfBlock], Combine combine) {
+__device__ T tree_of_block(T value, T (&of_warps)[kWarpsPerBlock], Combine combine) {
   value = tree_of_warp(value, combine);
   const int lane = static_cast<int>(threadIdx.x) % device::kWarp, warps = static_cast<int>(blockDim.x) / device::kWarp;
   if (lane == 0) of_warps[threadIdx.x / device::kWarp] = value;
@@ -137,7 +137,7 @@ __device__ T tree_of_block(T value, T (&of_warps)[kWarpsOfBlock], Combine combin
 
 /// Computes lane_sum of `terms` with a block of lane_threads(count) threads. Thread 0 gets the result.
 template <class Combine>
-__device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsOfBlock], Combine combine) {
+__device__ double lanes_of_block(int64_t count, const double* terms, double (&of_warps)[kWarpsPerBlock], Combine combine) {
   double lane = 0;
 #pragma unroll 1
   for (int64_t i = threadIdx.x; i < count; i += kLanes) lane = combine(lane, terms[i]);

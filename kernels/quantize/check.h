@@ -9,19 +9,19 @@ namespace skewbench::quantize {
 /// Checks a coordinate count. The limit is the length of a random stream, even for deterministic codecs.
 inline std::string why_not_count(int64_t count) {
   if (count >= 1 && count <= Draws::kLongest) return "";
-  return fmt::format("{} coordinates: there must be 1 to {}", count, Draws::kLongest);
+  return fmt::format("{} coordinates: expected 1 to {}", count, Draws::kLongest);
 }
 
 /// Checks that the random stream covers `count` elements.
 inline std::string why_not_draws(const Draws& draws, int64_t count) {
-  if (draws.first < 0 || draws.first % 4 != 0) return fmt::format("random numbers from {} on: it must be a multiple of 4", draws.first);
+  if (draws.first < 0 || draws.first % 4 != 0) return fmt::format("random stream offset {} must be a multiple of 4", draws.first);
   if (draws.first <= Draws::kLongest - count) return "";
-  return fmt::format("random numbers {} to {}: a stream has {}", draws.first, draws.first + count - 1, Draws::kLongest);
+  return fmt::format("random numbers {} to {}: the stream length is {}", draws.first, draws.first + count - 1, Draws::kLongest);
 }
 
 /// Returns why an operation's problem or random stream is invalid, or "" if both are valid.
 template <class Arguments>
-std::string objection(const Arguments& a) {
+std::string why_invalid(const Arguments& a) {
   std::string reason = why_not(a.problem);
   if constexpr (requires { a.draws; })
     if (reason.empty()) return why_not_draws(a.draws, a.problem.count);
@@ -31,7 +31,7 @@ std::string objection(const Arguments& a) {
 /// Throws for invalid arguments. Indices may come from the network, so it also checks that they ascend and are in range.
 template <class Arguments>
 void require_valid(const Arguments& a) {
-  const std::string reason = objection(a);
+  const std::string reason = why_invalid(a);
   REQUIRE(reason.empty(), "{}", reason);
   if constexpr (requires {
                   a.indices;

@@ -13,19 +13,19 @@ class QsgdEncodeCuda : public CudaTest<QsgdEncode> {
  protected:
   void check(const Qsgd& problem, const std::string& name, const Values& x) {
     SCOPED_TRACE(fmt::format("{} coordinates in buckets of {}, {} levels, {}", problem.count, problem.bucket, problem.levels, name));
-    expect_reference_if_taken(encoding(problem, kDraws, x));
+    expect_reference_if_supported(encoding(problem, kDraws, x));
   }
 };
 INSTANTIATE_VERSIONS(QsgdEncodeCuda, QsgdEncode);
 
-TEST_P(QsgdEncodeCuda, HasTheReferencesBytes) {
+TEST_P(QsgdEncodeCuda, MatchesReferenceBytes) {
   for (const int64_t count : {1, 31, 32, 33, 34, 35, 127, 129, 130, 131, 132, 257, 385, 386, 387, 388, 1025, 2049, 4097})
     for (const int64_t bucket : {int64_t{32}, int64_t{160}, int64_t{2048}, int64_t{2080}, kTensor})
       for (const Norm norm : {Norm::two, Norm::maximum}) check({count, bucket, count % 2 ? 4 : 255, norm}, "climbing", climbing(count, 1));
 }
 
 // Places the maximum where a wrong lane length would miss it.
-TEST_P(QsgdEncodeCuda, TheLargestAnywhere) {
+TEST_P(QsgdEncodeCuda, MaximumAtAnyPosition) {
   for (const int64_t at : {255, 256, 259, 260, 640, 1790, 2047}) {
     Values x = test_arrays::normals<float>(2050, 2);
     x[static_cast<std::size_t>(at)] = -50;
@@ -33,7 +33,7 @@ TEST_P(QsgdEncodeCuda, TheLargestAnywhere) {
   }
 }
 
-TEST_P(QsgdEncodeCuda, HostileVectors) {
+TEST_P(QsgdEncodeCuda, AdversarialVectors) {
   for (const Norm norm : {Norm::two, Norm::maximum}) {
     for (const auto& [name, x] : finite_values(2121)) check({2121, 1056, 1, norm}, name, x);
     for (const auto& [name, x] : not_finite_values(300)) check({300, 96, 65535, norm}, name, x);
@@ -47,10 +47,12 @@ TEST_P(QsgdEncodeCuda, ABucketOfManyChunks) {
   for (const Norm norm : {Norm::two, Norm::maximum}) check({std::ssize(x), kTensor, 1, norm}, "zeros and an infinity", x);
 }
 
-TEST_P(QsgdEncodeCuda, RoundingTurnsAtTheDraw) { check({4096, 32, 1, Norm::maximum}, "at their draws", at_their_draws(4096, kDraws)); }
+TEST_P(QsgdEncodeCuda, RoundingThresholdIsExact) {
+  check({4096, 32, 1, Norm::maximum}, "at the rounding thresholds", at_rounding_thresholds(4096, kDraws));
+}
 
-TEST_P(QsgdEncodeCuda, DrawnProblems) {
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 100); ++i) {
+TEST_P(QsgdEncodeCuda, RandomProblems) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i) {
     test_arrays::Draw draw(i);
     const int64_t count = draw.from(1, 9000);
     const Qsgd problem{count, 32 * draw.from(1, 160), static_cast<int32_t>(draw.from(1, 300)), draw.from(0, 1) ? Norm::two : Norm::maximum};
@@ -58,7 +60,7 @@ TEST_P(QsgdEncodeCuda, DrawnProblems) {
   }
 }
 
-TEST_P(QsgdEncodeCuda, TwiceTheSame) {
+TEST_P(QsgdEncodeCuda, IsDeterministic) {
   const auto encode = encoding(Qsgd{3000, 512, 7, Norm::two}, kDraws, test_arrays::normals<float>(3000, 2));
   EXPECT_TRUE(called(GetParam(), encode).same(called(GetParam(), encode), false));
 }
@@ -66,7 +68,7 @@ TEST_P(QsgdEncodeCuda, TwiceTheSame) {
 using QsgdDecodeCuda = CudaTest<QsgdDecode>;
 INSTANTIATE_VERSIONS(QsgdDecodeCuda, QsgdDecode);
 
-TEST_P(QsgdDecodeCuda, HasTheReferencesBits) {
+TEST_P(QsgdDecodeCuda, MatchesReferenceBits) {
   for (const int64_t count : {1, 31, 32, 34, 35, 255, 257, 1023, 1025, 2049})
     for (const int64_t bucket : {int64_t{32}, int64_t{160}, kTensor}) {
       const Qsgd problem{count, bucket, count % 2 ? 4 : 255, Norm::two};
@@ -79,15 +81,14 @@ TEST_P(QsgdDecodeCuda, HasTheReferencesBits) {
     }
 }
 
-TEST(QsgdCuda, Refusals) {
+TEST(QsgdCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, Qsgd problem, int64_t shift = 0, int64_t first = 0) {
     return refused(version, QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr});
   };
-  EXPECT_EQ(encode(1, {0, 32, 1, Norm::two}), "qsgd_encode v1 coordinate_per_thread: 0 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(encode(1, {4, 32, 1, Norm::two}, 0, 2),
-            "qsgd_encode v1 coordinate_per_thread: random numbers from 2 on: it must be a multiple of 4");
+  EXPECT_EQ(encode(1, {0, 32, 1, Norm::two}), "qsgd_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode(1, {4, 32, 1, Norm::two}, 0, 2), "qsgd_encode v1 coordinate_per_thread: random stream offset 2 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 32, 1, Norm::two}, 1)));
   EXPECT_EQ(encode(2, {(int64_t{1} << 33) + 1, 32, 1, Norm::two}),
             "qsgd_encode v2 four_at_once: 8589934593 coordinates: there must be at most 8589934592");
@@ -105,7 +106,7 @@ class TernaryScaleCuda : public CudaTest<TernaryScale> {
 };
 INSTANTIATE_VERSIONS(TernaryScaleCuda, TernaryScale);
 
-TEST_P(TernaryScaleCuda, HasTheReferencesBits) {
+TEST_P(TernaryScaleCuda, MatchesReferenceBits) {
   for (const float clip : {0.0f, 2.5f}) {
     for (const int64_t count : kCounts) check("climbing", climbing(count, 1), clip);
     for (const auto& [name, x] : finite_values(2121)) check(name, x, clip);
@@ -139,7 +140,7 @@ class TernaryEncodeCuda : public CudaTest<TernaryEncode> {
 };
 INSTANTIATE_VERSIONS(TernaryEncodeCuda, TernaryEncode);
 
-TEST_P(TernaryEncodeCuda, HasTheReferencesBytes) {
+TEST_P(TernaryEncodeCuda, MatchesReferenceBytes) {
   for (const int64_t count : kCounts) {
     Values x = test_arrays::normals<float>(count, 3);
     check("normals", x, 2.5f, 2.75f);
@@ -153,7 +154,7 @@ TEST_P(TernaryEncodeCuda, HasTheReferencesBytes) {
   }
 }
 
-TEST_P(TernaryEncodeCuda, WhatIsNotFiniteSpoilsEverything) {
+TEST_P(TernaryEncodeCuda, NonFiniteInputMakesEverythingNan) {
   const Values x(70, 1.0f);
   for (const float bad : {NAN, INFINITY, -1.0f, -0.0f}) {
     check("ones", x, bad, 1);
@@ -161,21 +162,21 @@ TEST_P(TernaryEncodeCuda, WhatIsNotFiniteSpoilsEverything) {
   }
 }
 
-TEST_P(TernaryEncodeCuda, RoundingTurnsAtTheDraw) { check("at their draws", at_their_draws(4096, kDraws), 1, 1); }
+TEST_P(TernaryEncodeCuda, RoundingThresholdIsExact) { check("at the rounding thresholds", at_rounding_thresholds(4096, kDraws), 1, 1); }
 
-TEST_P(TernaryEncodeCuda, DrawnSizes) {
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 100); ++i)
+TEST_P(TernaryEncodeCuda, RandomSizes) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i)
     check("drawn", test_arrays::normals<float>(test_arrays::Draw(i).from(1, 9000), static_cast<uint32_t>(i)), 3, 4);
 }
 
-TEST(TernaryCuda, Refusals) {
+TEST(TernaryCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, Ternary problem, int64_t shift, int64_t first) {
     return refused(version, TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), x.data() + shift, nullptr, nullptr, nullptr});
   };
-  EXPECT_EQ(encode(1, {0, 0}, 0, 0), "ternary_encode v1 coordinate_per_thread: 0 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(encode(1, {4, 0}, 0, 3), "ternary_encode v1 coordinate_per_thread: random numbers from 3 on: it must be a multiple of 4");
+  EXPECT_EQ(encode(1, {0, 0}, 0, 0), "ternary_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode(1, {4, 0}, 0, 3), "ternary_encode v1 coordinate_per_thread: random stream offset 3 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 0}, 1, 0)));
   EXPECT_NE(refused(1, TernaryScale{{4, -1}, x.data(), nullptr}).find("standard deviations"), std::string::npos);
   EXPECT_TRUE(is_unaligned(refused(2, TernaryScale{{4, 0}, x.data() + 1, nullptr})));
@@ -185,12 +186,12 @@ class ScaledSignEncodeCuda : public CudaTest<ScaledSignEncode> {
  protected:
   void check(const char* name, const Values& x, const Values& memory, int64_t shift = 0) {
     SCOPED_TRACE(fmt::format("{} coordinates, {}{}", x.size(), name, memory.empty() ? "" : ", with a memory"));
-    expect_reference_if_taken(encoding(ScaledSign{std::ssize(x)}, x, memory, shift));
+    expect_reference_if_supported(encoding(ScaledSign{std::ssize(x)}, x, memory, shift));
   }
 };
 INSTANTIATE_VERSIONS(ScaledSignEncodeCuda, ScaledSignEncode);
 
-TEST_P(ScaledSignEncodeCuda, HasTheReferencesBytes) {
+TEST_P(ScaledSignEncodeCuda, MatchesReferenceBytes) {
   for (const int64_t count : kCounts)
     for (const int64_t shift : {0, 1}) {
       Values x = test_arrays::normals<float>(count, 1);
@@ -200,7 +201,7 @@ TEST_P(ScaledSignEncodeCuda, HasTheReferencesBytes) {
     }
 }
 
-TEST_P(ScaledSignEncodeCuda, HostileVectors) {
+TEST_P(ScaledSignEncodeCuda, AdversarialVectors) {
   for (const auto& [name, x] : finite_values(2121)) check(name, x, test_arrays::normals<float>(2121, 3));
   for (const auto& [name, x] : not_finite_values(300)) check(name, x, Values(300));
 }
@@ -212,8 +213,8 @@ TEST_P(ScaledSignEncodeCuda, ManyChunks) {
   check("zeros and one number", x, {});
 }
 
-TEST_P(ScaledSignEncodeCuda, DrawnSizes) {
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 100); ++i) {
+TEST_P(ScaledSignEncodeCuda, RandomSizes) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i) {
     const int64_t count = test_arrays::Draw(i).from(1, 9000);
     check("drawn", test_arrays::normals<float>(count, static_cast<uint32_t>(i)), test_arrays::normals<float>(count, 4));
   }
@@ -222,7 +223,7 @@ TEST_P(ScaledSignEncodeCuda, DrawnSizes) {
 using ScaledSignDecodeCuda = CudaTest<ScaledSignDecode>;
 INSTANTIATE_VERSIONS(ScaledSignDecodeCuda, ScaledSignDecode);
 
-TEST_P(ScaledSignDecodeCuda, HasTheReferencesBits) {
+TEST_P(ScaledSignDecodeCuda, MatchesReferenceBits) {
   for (const int64_t count : kCounts)
     for (const bool is_finite : {true, false}) {
       Values x = test_arrays::normals<float>(count, 5);
@@ -233,13 +234,13 @@ TEST_P(ScaledSignDecodeCuda, HasTheReferencesBits) {
     }
 }
 
-TEST(ScaledSignCuda, Refusals) {
+TEST(ScaledSignCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   test_arrays::DeviceArray<float> x(8);
   const auto encode = [&](std::size_t version, int64_t count, int64_t of_x, int64_t of_memory) {
     return refused(version, ScaledSignEncode{{count}, x.data() + of_x, x.data() + of_memory, nullptr});
   };
-  EXPECT_EQ(encode(1, 0, 0, 0), "scaled_sign_encode v1 coordinate_per_thread: 0 coordinates: there must be 1 to 17179869184");
+  EXPECT_EQ(encode(1, 0, 0, 0), "scaled_sign_encode v1 coordinate_per_thread: 0 coordinates: expected 1 to 17179869184");
   EXPECT_TRUE(is_unaligned(encode(2, 4, 1, 0)));
   EXPECT_TRUE(is_unaligned(encode(2, 4, 0, 1)));
   EXPECT_TRUE(is_unaligned(refused(2, ScaledSignDecode{{4}, nullptr, x.data() + 1, false})));
@@ -269,14 +270,14 @@ std::string name_of_problem(const ImageLevels& problem) {
 using ImageLevelsEncodeCuda = CudaTest<ImageLevelsEncode>;
 INSTANTIATE_VERSIONS(ImageLevelsEncodeCuda, ImageLevelsEncode);
 
-TEST_P(ImageLevelsEncodeCuda, HasTheReferencesBytes) {
+TEST_P(ImageLevelsEncodeCuda, MatchesReferenceBytes) {
   for (const Rounding rounding : {Rounding::nearest, Rounding::stochastic})
     for (const ImageLevels& problem : image_problems(rounding))
       ASSERT_TRUE(same_as_reference(GetParam(), encoding(problem, kDraws, images_of(problem.count)))) << name_of_problem(problem);
 }
 
 // Puts a draw on the rounding threshold at each of a thread's sixteen bytes.
-TEST_P(ImageLevelsEncodeCuda, RoundingTurnsAtTheDraw) {
+TEST_P(ImageLevelsEncodeCuda, RoundingThresholdIsExact) {
   for (const DrawAtByte& hit : kDrawsAtBytes)
     for (int64_t at = hit.element % 4; at < 16; at += 4) {
       const auto encode =
@@ -294,21 +295,21 @@ void check_decoded_images(const device::Version<ImageLevelsDecode<T>>& version) 
 }
 using ImageLevelsToBytesCuda = CudaTest<ImageLevelsToBytes>;
 INSTANTIATE_VERSIONS(ImageLevelsToBytesCuda, ImageLevelsToBytes);
-TEST_P(ImageLevelsToBytesCuda, HasTheReferencesBytes) { check_decoded_images(GetParam()); }
+TEST_P(ImageLevelsToBytesCuda, MatchesReferenceBytes) { check_decoded_images(GetParam()); }
 using ImageLevelsToFloatsCuda = CudaTest<ImageLevelsToFloats>;
 INSTANTIATE_VERSIONS(ImageLevelsToFloatsCuda, ImageLevelsToFloats);
-TEST_P(ImageLevelsToFloatsCuda, HasTheReferencesBits) { check_decoded_images(GetParam()); }
+TEST_P(ImageLevelsToFloatsCuda, MatchesReferenceBits) { check_decoded_images(GetParam()); }
 
-TEST(ImageLevelsCuda, Refusals) {
+TEST(ImageLevelsCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   test_arrays::DeviceArray<uint8_t> images(32);
   const auto encode = [&](std::size_t version, ImageLevels problem, int64_t shift, int64_t first) {
     return refused(version, ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), images.data() + shift, nullptr});
   };
   EXPECT_EQ(encode(1, {4, 9, 0, 255, Rounding::nearest}, 0, 0),
-            "image_levels_encode v1 byte_per_thread: 9 bits per level: there must be 1 to 8");
+            "image_levels_encode v1 byte_per_thread: 9 bits per level: expected 1 to 8");
   EXPECT_EQ(encode(1, {4, 2, 0, 255, Rounding::stochastic}, 0, 2),
-            "image_levels_encode v1 byte_per_thread: random numbers from 2 on: it must be a multiple of 4");
+            "image_levels_encode v1 byte_per_thread: random stream offset 2 must be a multiple of 4");
   EXPECT_TRUE(is_unaligned(encode(2, {4, 2, 0, 255, Rounding::nearest}, 1, 0)));
   EXPECT_TRUE(is_unaligned(refused(2, ImageLevelsToBytes{{4, 2, 0, 255, Rounding::nearest}, nullptr, images.data() + 1})));
 }

@@ -24,7 +24,7 @@ static std::string aligned(const Arguments& a) {
   else if constexpr (requires { a.out; }) coordinates = a.out;
   else coordinates = a.images;
   if constexpr (requires { a.memory; }) memory = a.memory;
-  return first_of(objection(a), why_not_aligned({coordinates, memory}));
+  return first_of(why_invalid(a), why_not_aligned({coordinates, memory}));
 }
 
 // Requirements of versions that also index quads with 32 bits.
@@ -32,12 +32,12 @@ template <class Arguments>
 static std::string quads(const Arguments& a) {
   constexpr int64_t kMost = int64_t{1} << 33;
   const int64_t count = a.problem.count;
-  return first_of(objection(a), count <= kMost ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMost), aligned(a));
+  return first_of(why_invalid(a), count <= kMost ? "" : fmt::format("{} coordinates: there must be at most {}", count, kMost), aligned(a));
 }
 
 static std::string small_buckets(const QsgdEncode& a) {
   if (a.problem.bucket <= kChunk) return aligned(a);
-  return first_of(objection(a), fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
+  return first_of(why_invalid(a), fmt::format("buckets of {} coordinates: a warp takes at most {}", a.problem.bucket, kChunk));
 }
 
 // Scratch memory of `doubles` partial sums per chunk.
@@ -67,7 +67,7 @@ static int64_t begins_and_mask(const Significant<float>& a) {
 
 template <>
 device::Versions<QsgdEncode> versions() {
-  static constexpr Version<QsgdEncode> kTable[] = {{1, "coordinate_per_thread", objection, partials_of_buckets, launch<1>},
+  static constexpr Version<QsgdEncode> kTable[] = {{1, "coordinate_per_thread", why_invalid, partials_of_buckets, launch<1>},
                                                    {2, "four_at_once", quads, partials_of_buckets, launch<2>},
                                                    {3, "warp_per_bucket", small_buckets, no_workspace, launch<3>}};
   return {"qsgd_encode", kTable, {{"warp_per_bucket", "four_at_once", "coordinate_per_thread"}}};
@@ -76,7 +76,7 @@ device::Versions<QsgdEncode> versions() {
 // Most operations have two versions: one coordinate per thread, and four.
 template <class Arguments, int64_t (*workspace)(const Arguments&) = no_workspace, std::string (*why_not_four)(const Arguments&) = aligned>
 static device::Versions<Arguments> one_and_four(const char* name) {
-  static constexpr Version<Arguments> kTable[] = {{1, "coordinate_per_thread", objection, workspace, launch<1>},
+  static constexpr Version<Arguments> kTable[] = {{1, "coordinate_per_thread", why_invalid, workspace, launch<1>},
                                                   {2, "four_at_once", why_not_four, workspace, launch<2>}};
   return {name, kTable, {{"four_at_once", "coordinate_per_thread"}}};
 }
@@ -104,7 +104,7 @@ device::Versions<ScaledSignDecode> versions() {
 // The table shared by the three image operations.
 template <class Arguments>
 static device::Versions<Arguments> image_versions(const char* name) {
-  static constexpr Version<Arguments> kTable[] = {{1, "byte_per_thread", objection, no_workspace, launch<1>},
+  static constexpr Version<Arguments> kTable[] = {{1, "byte_per_thread", why_invalid, no_workspace, launch<1>},
                                                   {2, "tables_in_shared_memory", aligned, no_workspace, launch<2>}};
   return {name, kTable, {{"tables_in_shared_memory", "byte_per_thread"}}};
 }
@@ -123,28 +123,28 @@ device::Versions<ImageLevelsToFloats> versions() {
 
 template <>
 device::Versions<TopK> versions() {
-  static constexpr Version<TopK> kTable[] = {{1, "byte_digits", objection, selection<1>, launch<1>},
+  static constexpr Version<TopK> kTable[] = {{1, "byte_digits", why_invalid, selection<1>, launch<1>},
                                              {2, "eleven_bit_digits", aligned, selection<2>, launch<2>}};
   return {"top_k", kTable, {{"eleven_bit_digits", "byte_digits"}}};
 }
 
 template <>
 device::Versions<RandomK> versions() {
-  static constexpr Version<RandomK> kTable[] = {{1, "byte_digits", objection, numbers_and_selection<1>, launch<1>},
-                                                {2, "eleven_bit_digits", objection, numbers_and_selection<2>, launch<2>}};
+  static constexpr Version<RandomK> kTable[] = {{1, "byte_digits", why_invalid, numbers_and_selection<1>, launch<1>},
+                                                {2, "eleven_bit_digits", why_invalid, numbers_and_selection<2>, launch<2>}};
   return {"random_k", kTable, {{"eleven_bit_digits"}}};
 }
 
 template <>
 device::Versions<Significant<float>> versions() {
-  static constexpr Version<Significant<float>> kTable[] = {{1, "ballots", objection, begins_and_mask, launch<1>}};
+  static constexpr Version<Significant<float>> kTable[] = {{1, "ballots", why_invalid, begins_and_mask, launch<1>}};
   return {"significant", kTable, {{"ballots"}}};
 }
 
 // The table shared by gather, take and scatter.
 template <class Arguments>
 static device::Versions<Arguments> move_versions(const char* name) {
-  static constexpr Version<Arguments> kTable[] = {{1, "value_per_thread", objection, no_workspace, launch<1>}};
+  static constexpr Version<Arguments> kTable[] = {{1, "value_per_thread", why_invalid, no_workspace, launch<1>}};
   return {name, kTable, {{"value_per_thread"}}};
 }
 template <>

@@ -17,8 +17,8 @@
 namespace skewbench::quantize {
 namespace {
 
-constexpr int kBlock = 256;    // one thread per table entry
-constexpr int kOfThread = 16;  // v2: bytes per thread
+constexpr int kBlock = 256;          // one thread per table entry
+constexpr int kBytesPerThread = 16;  // v2: bytes per thread
 
 __global__ void __launch_bounds__(kBlock)
     image_levels_encode_v1_kernel(ImageLevels problem, Draws draws, const uint8_t* images, uint32_t* message) {
@@ -47,16 +47,16 @@ __device__ uint32_t spread(uint32_t nibble) { return nibble * 0x00204081u & 0x01
 
 // Loads bytes 16 unit .. 16 unit + 15, zero-padded past the end. Requires 16 unit < count.
 __device__ void load_sixteen(const uint8_t* images, int64_t unit, int64_t count, uint32_t (&bytes)[4]) {
-  if (unit < count / kOfThread) {
+  if (unit < count / kBytesPerThread) {
     const uint4 all = reinterpret_cast<const uint4*>(images)[unit];
     bytes[0] = all.x, bytes[1] = all.y, bytes[2] = all.z, bytes[3] = all.w;
     return;
   }
-  const int rest = static_cast<int>(count % kOfThread);  // [1, 15]
-  bytes[0] = images[unit * kOfThread];
+  const int rest = static_cast<int>(count % kBytesPerThread);  // [1, 15]
+  bytes[0] = images[unit * kBytesPerThread];
 #pragma unroll
-  for (int c = 1; c < kOfThread - 1; ++c)
-    if (c < rest) bytes[c / 4] |= uint32_t{images[unit * kOfThread + c]} << 8 * (c % 4);
+  for (int c = 1; c < kBytesPerThread - 1; ++c)
+    if (c < rest) bytes[c / 4] |= uint32_t{images[unit * kBytesPerThread + c]} << 8 * (c % 4);
 }
 
 // Returns the levels of four packed bytes, packed the same way.
@@ -72,7 +72,7 @@ __global__ void __launch_bounds__(kBlock)
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x, group = unit / 2;
   uint32_t levels[4] = {};
-  if (unit * kOfThread < problem.count) load_sixteen(images, unit, problem.count, levels);
+  if (unit * kBytesPerThread < problem.count) load_sixteen(images, unit, problem.count, levels);
 #pragma unroll
   for (int q = 0; q < 4; ++q) {
     PhiloxBlock draw{};
@@ -111,7 +111,7 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_bytes_v2_kernel(ImageL
   table[threadIdx.x] = value_of<uint8_t>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (unit * kOfThread >= problem.count) return;
+  if (unit * kBytesPerThread >= problem.count) return;
   uint32_t levels[4];
   load_levels(problem, message, unit, levels);
 #pragma unroll
@@ -119,15 +119,15 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_bytes_v2_kernel(ImageL
     const uint32_t of = levels[q];
     levels[q] = table[of & 255] | table[of >> 8 & 255] << 8 | table[of >> 16 & 255] << 16 | uint32_t{table[of >> 24]} << 24;
   }
-  if (unit < problem.count / kOfThread) {
+  if (unit < problem.count / kBytesPerThread) {
     reinterpret_cast<uint4*>(images)[unit] = {levels[0], levels[1], levels[2], levels[3]};
     return;
   }
-  const int rest = static_cast<int>(problem.count % kOfThread);  // [1, 15]
-  images[unit * kOfThread] = static_cast<uint8_t>(levels[0]);
+  const int rest = static_cast<int>(problem.count % kBytesPerThread);  // [1, 15]
+  images[unit * kBytesPerThread] = static_cast<uint8_t>(levels[0]);
 #pragma unroll
-  for (int c = 1; c < kOfThread - 1; ++c)
-    if (c < rest) images[unit * kOfThread + c] = static_cast<uint8_t>(levels[c / 4] >> 8 * (c % 4));
+  for (int c = 1; c < kBytesPerThread - 1; ++c)
+    if (c < rest) images[unit * kBytesPerThread + c] = static_cast<uint8_t>(levels[c / 4] >> 8 * (c % 4));
 }
 
 __global__ void __launch_bounds__(kBlock) image_levels_to_floats_v2_kernel(ImageLevels problem, const uint32_t* message, float* images) {
@@ -135,7 +135,7 @@ __global__ void __launch_bounds__(kBlock) image_levels_to_floats_v2_kernel(Image
   table[threadIdx.x] = value_of<float>(problem, threadIdx.x);
   __syncthreads();  // the table is filled
   const int64_t unit = int64_t{blockIdx.x} * kBlock + threadIdx.x;
-  if (unit * kOfThread >= problem.count) return;
+  if (unit * kBytesPerThread >= problem.count) return;
   uint32_t levels[4];
   load_levels(problem, message, unit, levels);
 #pragma unroll
@@ -172,20 +172,22 @@ void launch<1>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
 
 template <>
 void launch<2>(const ImageLevelsEncode& a, void*, device::Stream stream) {
-  image_levels_encode_v2_kernel<<<blocks_of(a.problem.count, kBlock * kOfThread), kBlock, 0, stream>>>(a.problem, a.draws, a.images,
-                                                                                                       a.message);
+  image_levels_encode_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.draws, a.images,
+                                                                                                             a.message);
   CUDA_LAUNCHED(image_levels_encode_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToBytes& a, void*, device::Stream stream) {
-  image_levels_to_bytes_v2_kernel<<<blocks_of(a.problem.count, kBlock * kOfThread), kBlock, 0, stream>>>(a.problem, a.message, a.images);
+  image_levels_to_bytes_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.message,
+                                                                                                               a.images);
   CUDA_LAUNCHED(image_levels_to_bytes_v2_kernel);
 }
 
 template <>
 void launch<2>(const ImageLevelsToFloats& a, void*, device::Stream stream) {
-  image_levels_to_floats_v2_kernel<<<blocks_of(a.problem.count, kBlock * kOfThread), kBlock, 0, stream>>>(a.problem, a.message, a.images);
+  image_levels_to_floats_v2_kernel<<<blocks_of(a.problem.count, kBlock * kBytesPerThread), kBlock, 0, stream>>>(a.problem, a.message,
+                                                                                                                a.images);
   CUDA_LAUNCHED(image_levels_to_floats_v2_kernel);
 }
 

@@ -9,9 +9,9 @@ namespace skewbench::quantize {
 
 std::string why_not(const ImageLevels& problem) {
   if (const std::string count = why_not_count(problem.count); !count.empty()) return count;
-  if (problem.bits < 1 || problem.bits > 8) return fmt::format("{} bits per level: there must be 1 to 8", problem.bits);
+  if (problem.bits < 1 || problem.bits > 8) return fmt::format("{} bits per level: expected 1 to 8", problem.bits);
   if (problem.lo < 0 || problem.lo >= problem.hi || problem.hi > 255)
-    return fmt::format("levels on [{}, {}]: it must be a range of bytes with at least two", problem.lo, problem.hi);
+    return fmt::format("levels on [{}, {}]: expected 0 <= lo < hi <= 255", problem.lo, problem.hi);
   return "";
 }
 

@@ -85,7 +85,7 @@ TEST_P(ImageLevelsVersions, RoundingIsUnbiased) {
     }
 }
 
-TEST_P(ImageLevelsVersions, RoundingTurnsAtTheDraw) {
+TEST_P(ImageLevelsVersions, RoundingThresholdIsExact) {
   for (const DrawAtByte& hit : kDrawsAtBytes) {
     const int64_t at = hit.element % 4;
     const Draws draws = hit.moved_to(at);
@@ -96,7 +96,7 @@ TEST_P(ImageLevelsVersions, RoundingTurnsAtTheDraw) {
   }
 }
 
-TEST_P(ImageLevelsVersions, DrawsBelongToBytes) {
+TEST_P(ImageLevelsVersions, DrawsAreIndexedByByte) {
   const Bytes images(128, 100);
   const ImageLevels whole{128, 2, 0, 255, Rounding::stochastic}, half{64, 2, 0, 255, Rounding::stochastic};
   const Message all = encoded(GetParam(), whole, images);
@@ -104,7 +104,7 @@ TEST_P(ImageLevelsVersions, DrawsBelongToBytes) {
   EXPECT_NE(all, encoded(GetParam(), whole, images, Draws(3, 1, 5, Purpose::codec)));
 }
 
-TEST(ImageLevels, HostHasTheReferencesBytes) {
+TEST(ImageLevels, HostMatchesReferenceBytes) {
   for (const int64_t count : {1, 31, 32, 33, 3 * 32 * 32})
     for (int32_t bits = 1; bits <= 8; ++bits)
       for (const auto& [lo, hi] : {std::pair{0, 255}, std::pair{20, 213}})
@@ -117,19 +117,19 @@ TEST(ImageLevels, HostHasTheReferencesBytes) {
         }
 }
 
-TEST_P(ImageLevelsVersions, Refusals) {
+TEST_P(ImageLevelsVersions, RejectsInvalidArguments) {
   const auto of = [](ImageLevels problem, int64_t first = 0) {
     return refused(GetParam(), ImageLevelsEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
   };
-  EXPECT_EQ(of({0, 4, 0, 255, Rounding::nearest}), "0 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(of({4, 0, 0, 255, Rounding::nearest}), "0 bits per level: there must be 1 to 8");
-  EXPECT_EQ(of({4, 9, 0, 255, Rounding::nearest}), "9 bits per level: there must be 1 to 8");
-  EXPECT_EQ(of({4, 4, 7, 7, Rounding::nearest}), "levels on [7, 7]: it must be a range of bytes with at least two");
-  EXPECT_EQ(of({4, 4, -1, 7, Rounding::nearest}), "levels on [-1, 7]: it must be a range of bytes with at least two");
-  EXPECT_EQ(of({4, 4, 0, 256, Rounding::nearest}), "levels on [0, 256]: it must be a range of bytes with at least two");
-  EXPECT_EQ(of({4, 4, 0, 255, Rounding::stochastic}, 2), "random numbers from 2 on: it must be a multiple of 4");
+  EXPECT_EQ(of({0, 4, 0, 255, Rounding::nearest}), "0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(of({4, 0, 0, 255, Rounding::nearest}), "0 bits per level: expected 1 to 8");
+  EXPECT_EQ(of({4, 9, 0, 255, Rounding::nearest}), "9 bits per level: expected 1 to 8");
+  EXPECT_EQ(of({4, 4, 7, 7, Rounding::nearest}), "levels on [7, 7]: expected 0 <= lo < hi <= 255");
+  EXPECT_EQ(of({4, 4, -1, 7, Rounding::nearest}), "levels on [-1, 7]: expected 0 <= lo < hi <= 255");
+  EXPECT_EQ(of({4, 4, 0, 256, Rounding::nearest}), "levels on [0, 256]: expected 0 <= lo < hi <= 255");
+  EXPECT_EQ(of({4, 4, 0, 255, Rounding::stochastic}, 2), "random stream offset 2 must be a multiple of 4");
   EXPECT_EQ(refused(GetParam(), ImageLevelsToFloats{{4, 9, 0, 255, Rounding::nearest}, nullptr, nullptr}),
-            "9 bits per level: there must be 1 to 8");
+            "9 bits per level: expected 1 to 8");
 }
 
 }  // namespace

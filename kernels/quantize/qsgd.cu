@@ -88,7 +88,7 @@ __device__ void encode_unit(const Buckets& of, const Draws& draws, const float* 
 // partials[chunk] = sum or maximum of the chunk's norm terms
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, const float* x, double* partials) {
-  __shared__ double of_warps[kWarpsOfBlock];
+  __shared__ double of_warps[kWarpsPerBlock];
   const auto range = of.range(blockIdx.x);
   const double shares = with_norm(of.is_maximum, [&](auto combine) {
     double lane[kWidth] = {};
@@ -102,7 +102,7 @@ __global__ void __launch_bounds__(kLanes / kWidth) qsgd_norm_kernel(Buckets of, 
 
 // message[bucket] = the bucket's scale
 __global__ void __launch_bounds__(kLanes) qsgd_scale_kernel(Buckets of, const double* partials, uint32_t* message) {
-  __shared__ double of_warps[kWarpsOfBlock];
+  __shared__ double of_warps[kWarpsPerBlock];
   const double shares = with_norm(
       of.is_maximum, [&](auto combine) { return lanes_of_block(of.parts, partials + int64_t{blockIdx.x} * of.parts, of_warps, combine); });
   if (threadIdx.x == 0) message[blockIdx.x] = scale_of(shares, of.is_maximum);

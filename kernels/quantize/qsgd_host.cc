@@ -14,8 +14,8 @@ static float norm_of(Norm norm, int64_t count, const float* v) {
 std::string why_not(const Qsgd& problem) {
   if (const std::string count = why_not_count(problem.count); !count.empty()) return count;
   if (problem.bucket < kGroup || problem.bucket % kGroup != 0)
-    return fmt::format("buckets of {} coordinates: it must be a positive multiple of {}", problem.bucket, kGroup);
-  if (problem.levels < 1 || problem.levels > 65535) return fmt::format("{} levels: there must be 1 to 65535", problem.levels);
+    return fmt::format("buckets of {} coordinates: the size must be a positive multiple of {}", problem.bucket, kGroup);
+  if (problem.levels < 1 || problem.levels > 65535) return fmt::format("{} levels: expected 1 to 65535", problem.levels);
   return "";
 }
 

@@ -65,7 +65,7 @@ TEST_P(QsgdVersions, ErrorIsBelowALevel) {
       }
 }
 
-TEST_P(QsgdVersions, WhatIsNotFiniteSpoilsItsBucketOnly) {
+TEST_P(QsgdVersions, NonFiniteInputAffectsOnlyItsBucket) {
   for (const Norm norm : {Norm::two, Norm::maximum})
     for (const auto& [name, x] : not_finite_values(96)) {
       const Qsgd problem{96, 32, 3, norm};
@@ -81,8 +81,8 @@ TEST_P(QsgdVersions, WhatIsNotFiniteSpoilsItsBucketOnly) {
   EXPECT_EQ(encoded(GetParam(), problem, Values(64, FLT_MAX)), (Message{0x7FC00000, 0, 0, 0, 0, 0, 0}));
 }
 
-TEST_P(QsgdVersions, RoundingTurnsAtTheDraw) {
-  const Values x = at_their_draws(4096, kDraws);
+TEST_P(QsgdVersions, RoundingThresholdIsExact) {
+  const Values x = at_rounding_thresholds(4096, kDraws);
   const auto out = round_trip(GetParam(), {4096, 32, 1, Norm::maximum}, x);
   int64_t ups = 0, downs = 0;
   for (std::size_t i = 0; i < x.size(); ++i) {
@@ -91,7 +91,7 @@ TEST_P(QsgdVersions, RoundingTurnsAtTheDraw) {
     ASSERT_EQ(out[i], is_up ? 1.0f : 0.0f) << i;
     ++(is_up ? ups : downs);
   }
-  EXPECT_GT(std::min(ups, downs), 3) << "the vector has such numbers";
+  EXPECT_GT(std::min(ups, downs), 3) << "both sides of the threshold occur";
 }
 
 // 10^5 draws of one coordinate: |z| < 4.5 fails by chance once in 150 000 tries, and the draws are fixed.
@@ -127,7 +127,7 @@ TEST_P(QsgdVersions, VarianceIsBelowThePapersBound) {
   }
 }
 
-TEST_P(QsgdVersions, DrawsBelongToCoordinates) {
+TEST_P(QsgdVersions, DrawsAreIndexedByCoordinate) {
   const Values x(256, 0.3f);
   const auto of = [&](const Draws& draws, int64_t bucket) { return encoded(GetParam(), {256, bucket, 1, Norm::two}, x, draws); };
   EXPECT_EQ(of(kDraws, 256), of(kDraws, 256));
@@ -149,7 +149,7 @@ TEST_P(QsgdVersions, DecodeAdds) {
   EXPECT_TRUE(same_floats(decoded_by(GetParam(), problem, message, start), want));
 }
 
-TEST(Qsgd, HostHasTheReferencesBytes) {
+TEST(Qsgd, HostMatchesReferenceBytes) {
   for (const int64_t count : {1, 31, 32, 33, 127, 128, 129, 511, 512, 513, 1025, 2048, 2049, 9000})
     for (const int64_t bucket : {32, 96, 512, 2048, 2080, 4096, 16384})
       for (const Norm norm : {Norm::two, Norm::maximum}) {
@@ -163,7 +163,7 @@ TEST(Qsgd, HostHasTheReferencesBytes) {
 }
 
 // Uses terms whose rounded sum depends on the summation order.
-TEST(OrderedSum, HostFollowsTheRule) {
+TEST(OrderedSum, HostFollowsTheSpecifiedOrder) {
   for (const int64_t count : {1, 2, 3, 255, 256, 257, 2047, 2048, 2049, 12289}) {
     const Values x = test_arrays::normals<float>(count, 8);
     const auto term = [&](int64_t i) { return 1.0 / double(x[static_cast<std::size_t>(i)]); };
@@ -175,20 +175,21 @@ TEST(OrderedSum, HostFollowsTheRule) {
   EXPECT_EQ(ordered_sum_ref(257, [&](int64_t i) { return double(x[static_cast<std::size_t>(i)]); }), 1 + -0x1p60);
 }
 
-TEST_P(QsgdVersions, Refusals) {
+TEST_P(QsgdVersions, RejectsInvalidArguments) {
   const auto encode = [&](Qsgd problem, int64_t first = 0) {
     return refused(GetParam(), QsgdEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr});
   };
-  EXPECT_EQ(encode({0, 32, 1, Norm::two}), "0 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(encode({Draws::kLongest + 1, 32, 1, Norm::two}), "17179869185 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(encode({8, 48, 1, Norm::two}), "buckets of 48 coordinates: it must be a positive multiple of 32");
-  EXPECT_EQ(encode({8, 0, 1, Norm::two}), "buckets of 0 coordinates: it must be a positive multiple of 32");
-  EXPECT_EQ(encode({8, 32, 0, Norm::two}), "0 levels: there must be 1 to 65535");
-  EXPECT_EQ(encode({8, 32, 65536, Norm::two}), "65536 levels: there must be 1 to 65535");
-  EXPECT_EQ(encode({8, 32, 1, Norm::two}, 6), "random numbers from 6 on: it must be a multiple of 4");
-  EXPECT_EQ(encode({8, 32, 1, Norm::two}, Draws::kLongest - 4), "random numbers 17179869180 to 17179869187: a stream has 17179869184");
+  EXPECT_EQ(encode({0, 32, 1, Norm::two}), "0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode({Draws::kLongest + 1, 32, 1, Norm::two}), "17179869185 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(encode({8, 48, 1, Norm::two}), "buckets of 48 coordinates: the size must be a positive multiple of 32");
+  EXPECT_EQ(encode({8, 0, 1, Norm::two}), "buckets of 0 coordinates: the size must be a positive multiple of 32");
+  EXPECT_EQ(encode({8, 32, 0, Norm::two}), "0 levels: expected 1 to 65535");
+  EXPECT_EQ(encode({8, 32, 65536, Norm::two}), "65536 levels: expected 1 to 65535");
+  EXPECT_EQ(encode({8, 32, 1, Norm::two}, 6), "random stream offset 6 must be a multiple of 4");
+  EXPECT_EQ(encode({8, 32, 1, Norm::two}, Draws::kLongest - 4),
+            "random numbers 17179869180 to 17179869187: the stream length is 17179869184");
   EXPECT_EQ(refused(GetParam(), QsgdDecode{{8, 33, 1, Norm::two}, nullptr, nullptr, false}),
-            "buckets of 33 coordinates: it must be a positive multiple of 32");
+            "buckets of 33 coordinates: the size must be a positive multiple of 32");
 }
 
 }  // namespace

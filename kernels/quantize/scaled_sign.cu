@@ -21,7 +21,7 @@ constexpr int kBlock = 256;
 template <int kWidth, bool kHasMemory>
 __global__ void __launch_bounds__(kLanes / kWidth)
     scaled_sign_signs_kernel(int64_t count, const float* x, const float* memory, uint32_t* signs, double* partials) {
-  __shared__ double of_warps[kWarpsOfBlock];
+  __shared__ double of_warps[kWarpsPerBlock];
   const int64_t begin = blockIdx.x * kChunk, end = min(begin + kChunk, count);
   double lane[kWidth] = {};
   int64_t row = begin;
@@ -45,7 +45,7 @@ __global__ void __launch_bounds__(kLanes / kWidth)
 
 __global__ void __launch_bounds__(kLanes)
     scaled_sign_scale_kernel(int64_t count, int64_t chunks, const double* partials, uint32_t* message) {
-  __shared__ double of_warps[kWarpsOfBlock];
+  __shared__ double of_warps[kWarpsPerBlock];
   const double sum = lanes_of_block(chunks, partials, of_warps, Plus());
   if (threadIdx.x == 0) message[0] = scale_bits(static_cast<float>(sum / double(count)));
 }

@@ -43,7 +43,7 @@ TEST(ScaledSign, SizeOfAMessage) {
 }
 
 // With these values the residual is rounded, by at most half an ulp.
-TEST_P(ScaledSignVersions, SentPlusKeptIsWhatWasGiven) {
+TEST_P(ScaledSignVersions, SentPlusResidualEqualsInput) {
   for (const auto& [name, x] : finite_values(777)) {
     const Values memory = test_arrays::normals<float>(777, 3);
     const auto [message, kept] = encoded(GetParam(), x, memory);
@@ -68,7 +68,7 @@ TEST_P(ScaledSignVersions, SentPlusKeptIsWhatWasGiven) {
 }
 
 // ||p - C(p)||^2 = ||p||^2 - ||p||_1^2 / n
-TEST_P(ScaledSignVersions, Contracts) {
+TEST_P(ScaledSignVersions, IsAContraction) {
   const Values x = test_arrays::normals<float>(5000, 4);
   const auto [message, kept] = encoded(GetParam(), x, Values(5000));
   const Values left(kept.begin(), kept.end());
@@ -79,7 +79,7 @@ TEST_P(ScaledSignVersions, Contracts) {
   EXPECT_LT(want, 0.4 * squares);  // 1 - 2 / pi for normals
 }
 
-TEST_P(ScaledSignVersions, WhatIsNotFiniteSpoilsEverything) {
+TEST_P(ScaledSignVersions, NonFiniteInputMakesEverythingNan) {
   for (const auto& [name, x] : not_finite_values(70)) {
     const auto [message, kept] = encoded(GetParam(), x, Values(70));
     EXPECT_EQ(message[0], 0x7FC00000) << name;
@@ -88,7 +88,7 @@ TEST_P(ScaledSignVersions, WhatIsNotFiniteSpoilsEverything) {
   }
 }
 
-TEST_P(ScaledSignVersions, WithoutAMemoryTheMessageIsThatOfZeros) {
+TEST_P(ScaledSignVersions, NullMemoryEqualsZeroMemory) {
   const Values x = test_arrays::normals<float>(100, 5);
   EXPECT_EQ(encoded(GetParam(), x, {}).message, encoded(GetParam(), x, Values(100)).message);
 }
@@ -101,7 +101,7 @@ TEST_P(ScaledSignVersions, DecodeAdds) {
   EXPECT_TRUE(same_floats(decoded_by(GetParam(), 77, message, start), want));
 }
 
-TEST(ScaledSign, HostHasTheReferencesBytes) {
+TEST(ScaledSign, HostMatchesReferenceBytes) {
   for (const int64_t count : {1, 31, 32, 33, 127, 255, 256, 257, 2047, 2048, 2049, 9001})
     for (const auto& [name, x] : all_values(count))
       for (const Values& memory : {Values(), test_arrays::normals<float>(count, 8)}) {
@@ -111,9 +111,9 @@ TEST(ScaledSign, HostHasTheReferencesBytes) {
       }
 }
 
-TEST_P(ScaledSignVersions, Refusals) {
-  EXPECT_EQ(refused(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}), "0 coordinates: there must be 1 to 17179869184");
-  EXPECT_EQ(refused(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}), "-1 coordinates: there must be 1 to 17179869184");
+TEST_P(ScaledSignVersions, RejectsInvalidArguments) {
+  EXPECT_EQ(refused(GetParam(), ScaledSignEncode{{0}, nullptr, nullptr, nullptr}), "0 coordinates: expected 1 to 17179869184");
+  EXPECT_EQ(refused(GetParam(), ScaledSignDecode{{-1}, nullptr, nullptr, false}), "-1 coordinates: expected 1 to 17179869184");
 }
 
 }  // namespace

@@ -45,15 +45,15 @@ template <int version>
 struct Plan {
   static constexpr int kWidth = 1, kBins = 256, kDigits = 4;
   static constexpr Digit kDigit[kDigits] = {{24, 8}, {16, 8}, {8, 8}, {0, 8}};
-  static constexpr int64_t kKeysOfHistogram = kSelectChunk;  // per block
-  static constexpr int kKeysOfThread = 1;                    // when writing indices
+  static constexpr int64_t kKeysPerHistogram = kSelectChunk;  // per block
+  static constexpr int kKeysPerThread = 1;                    // when writing indices
 };
 template <>
 struct Plan<2> {
   static constexpr int kWidth = 4, kBins = 2048, kDigits = 3;
   static constexpr Digit kDigit[kDigits] = {{21, 11}, {10, 11}, {0, 10}};  // the 10-bit digit uses half of the bins
-  static constexpr int64_t kKeysOfHistogram = 16384;
-  static constexpr int kKeysOfThread = 8;
+  static constexpr int64_t kKeysPerHistogram = 16384;
+  static constexpr int kKeysPerThread = 8;
 };
 
 // Selection state after each digit.
@@ -100,7 +100,7 @@ __global__ void __launch_bounds__(kBlock)
 #pragma unroll
   for (int b = 0; b < kBinsOfThread; ++b) bins[b * kBlock + threadIdx.x] = 0;
   __syncthreads();  // all bins are 0
-  constexpr int64_t kUnits = Of::kKeysOfHistogram / kWidth;
+  constexpr int64_t kUnits = Of::kKeysPerHistogram / kWidth;
   const int64_t first = blockIdx.x * kUnits, end = min(first + kUnits, units_of<kWidth>(a.count));
 #pragma unroll 1
   for (int64_t unit = first + threadIdx.x; unit < end; unit += kBlock) {
@@ -186,7 +186,7 @@ __global__ void __launch_bounds__(kBlock) select_places_kernel(int64_t chunks, u
 template <int version>
 __global__ void __launch_bounds__(kBlock) select_indices_kernel(RadixSelect a, const Selected* selected, const uint64_t* counts) {
   using Of = Plan<version>;
-  constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysOfThread;
+  constexpr int kWidth = Of::kWidth, kKeys = Of::kKeysPerThread;
   __shared__ uint64_t of_warps[2][kWarps];  // double-buffered, so each row needs one barrier
   const uint32_t threshold = selected->prefix, left = selected->left;
   uint64_t before = counts[blockIdx.x];
@@ -226,7 +226,7 @@ void select(const RadixSelect& a, void* workspace, device::Stream stream) {
   for (int d = 0; d < Of::kDigits; ++d) {
     uint32_t* const histogram = histograms + d * Of::kBins;
     select_histogram_kernel<version>
-        <<<blocks_of(a.count, Of::kKeysOfHistogram), kBlock, 0, stream>>>(a, Of::kDigit[d], selected, histogram);
+        <<<blocks_of(a.count, Of::kKeysPerHistogram), kBlock, 0, stream>>>(a, Of::kDigit[d], selected, histogram);
     CUDA_LAUNCHED(select_histogram_kernel);
     select_digit_kernel<Of::kBins><<<1, kBlock, 0, stream>>>(Of::kDigit[d].bits, d == 0, static_cast<uint32_t>(a.k), histogram, selected);
     CUDA_LAUNCHED(select_digit_kernel);

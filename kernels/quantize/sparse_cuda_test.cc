@@ -9,12 +9,12 @@ class TopKCuda : public CudaTest<TopK> {
  protected:
   void check(const Values& x, int64_t k, const char* name, int64_t shift = 0) {
     SCOPED_TRACE(fmt::format("{} of {}, {}", k, x.size(), name));
-    expect_reference_if_taken(choosing(x, k, shift));
+    expect_reference_if_supported(choosing(x, k, shift));
   }
 };
 INSTANTIATE_VERSIONS(TopKCuda, TopK);
 
-TEST_P(TopKCuda, HasTheReferencesIndices) {
+TEST_P(TopKCuda, MatchesReferenceIndices) {
   for (const int64_t count : {1, 2, 3, 5, 31, 255, 257, 2047, 2048, 2049, 6000}) {
     const Values x = test_arrays::normals<float>(count, 1);
     for (const int64_t k : {int64_t{1}, count / 7, count - 1, count})
@@ -57,7 +57,7 @@ TEST_P(TopKCuda, TheLastIsTheLargest) {
   }
 }
 
-TEST_P(TopKCuda, HostileVectors) {
+TEST_P(TopKCuda, AdversarialVectors) {
   for (const auto& [name, x] : finite_values(2100)) check(x, 700, name);
   for (const auto& [name, x] : not_finite_values(300)) check(x, 2, name);
 }
@@ -72,8 +72,8 @@ TEST_P(TopKCuda, ManyChunks) {
   check(x, std::ssize(x) / 500 - 3, "zeros, ones and twos");
 }
 
-TEST_P(TopKCuda, DrawnProblems) {
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 100); ++i) {
+TEST_P(TopKCuda, RandomProblems) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 100); ++i) {
     test_arrays::Draw draw(i);
     const int64_t count = draw.from(1, 9000);
     check(test_arrays::normals<float>(count, static_cast<uint32_t>(i)), draw.from(1, count), "drawn");
@@ -83,7 +83,7 @@ TEST_P(TopKCuda, DrawnProblems) {
 using RandomKCuda = CudaTest<RandomK>;
 INSTANTIATE_VERSIONS(RandomKCuda, RandomK);
 
-TEST_P(RandomKCuda, HasTheReferencesIndices) {
+TEST_P(RandomKCuda, MatchesReferenceIndices) {
   for (const int64_t count : {1, 3, 4, 5, 1023, 1024, 1025, 5003})
     for (const int64_t k : {int64_t{1}, count / 5, count - 1, count})
       if (k > 0) {
@@ -91,17 +91,17 @@ TEST_P(RandomKCuda, HasTheReferencesIndices) {
       }
 }
 
-TEST(TopKCuda, Refusals) {
+TEST(TopKCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const test_arrays::DeviceArray<float> x(8);
   const auto top_k = [&](std::size_t version, Sparse problem, int64_t shift) {
     return refused(version, TopK{problem, x.data() + shift, nullptr});
   };
-  EXPECT_EQ(top_k(1, {4, 5}, 0), "top_k v1 byte_digits: 5 of 4 coordinates: there must be at least one and no more than all");
-  EXPECT_EQ(top_k(1, {int64_t{1} << 31, 5}, 0), "top_k v1 byte_digits: 2147483648 coordinates: there must be 1 to 2147483647");
+  EXPECT_EQ(top_k(1, {4, 5}, 0), "top_k v1 byte_digits: 5 of 4 coordinates: k must be between 1 and the coordinate count");
+  EXPECT_EQ(top_k(1, {int64_t{1} << 31, 5}, 0), "top_k v1 byte_digits: 2147483648 coordinates: expected 1 to 2147483647");
   EXPECT_TRUE(is_unaligned(top_k(2, {4, 2}, 1)));
   EXPECT_EQ(refused(1, RandomK{{4, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
-            "random_k v1 byte_digits: random numbers from 2 on: it must be a multiple of 4");
+            "random_k v1 byte_digits: random stream offset 2 must be a multiple of 4");
 }
 
 class SignificantCuda : public CudaTest<Significant<float>> {
@@ -113,14 +113,14 @@ class SignificantCuda : public CudaTest<Significant<float>> {
 };
 INSTANTIATE_VERSIONS(SignificantCuda, Significant<float>);
 
-TEST_P(SignificantCuda, HasTheReferencesIndices) {
+TEST_P(SignificantCuda, MatchesReferenceIndices) {
   for (const int64_t count : {1, 2, 31, 32, 33, 65, 97, 255, 256, 257, 8191, 8192, 8193, 20000}) {
     const Values v = test_arrays::normals<float>(count, 1), w = test_arrays::normals<float>(count, 2);
     for (const float threshold : {0.0f, 0.7f, 100.0f}) check(v, w, threshold, "normals");
   }
 }
 
-TEST_P(SignificantCuda, HostileVectors) {
+TEST_P(SignificantCuda, AdversarialVectors) {
   const Values w = test_arrays::normals<float>(300, 3);
   for (const auto& [name, x] : all_values(300)) {
     check(x, w, 0.1f, name);
@@ -129,7 +129,7 @@ TEST_P(SignificantCuda, HostileVectors) {
 }
 
 // The ratio of adjacent floats would round to 1 in float.
-TEST_P(SignificantCuda, TheNextFloatIsMore) { check({1.7f, std::nextafter(1.7f, 2.0f)}, {1.7f, 1.7f}, 1, "neighbours"); }
+TEST_P(SignificantCuda, OneUlpAboveTheThresholdIsSignificant) { check({1.7f, std::nextafter(1.7f, 2.0f)}, {1.7f, 1.7f}, 1, "neighbours"); }
 
 // The 256 chunk counts plus the leading zero exceed the block size by one. The counts vary between chunks.
 TEST_P(SignificantCuda, ManyChunks) {
@@ -164,7 +164,7 @@ Values values_of(int64_t count, uint32_t stream) {
 using GatherCuda = CudaTest<Gather>;
 INSTANTIATE_VERSIONS(GatherCuda, Gather);
 
-TEST_P(GatherCuda, HasTheReferencesBits) {
+TEST_P(GatherCuda, MatchesReferenceBits) {
   for (const auto& [problem, indices] : cases())
     for (const float factor : {1.0f, 2.5f}) {
       const Values x = values_of(problem.count, 1);
@@ -174,7 +174,7 @@ TEST_P(GatherCuda, HasTheReferencesBits) {
 }
 
 // Multiplication would turn a signalling NaN into a quiet one.
-TEST_P(GatherCuda, FactorOneMovesBits) {
+TEST_P(GatherCuda, FactorOnePreservesBits) {
   const Values x{std::bit_cast<float>(0xFF800005u), FLT_TRUE_MIN};
   const Arrays gathered =
       called(GetParam(), [&](Arrays& at) { return Gather{{2, 2}, at.in(Indices{0, 1}), at.in(x), 1, at.out<float>(2)}; });
@@ -184,7 +184,7 @@ TEST_P(GatherCuda, FactorOneMovesBits) {
 using TakeCuda = CudaTest<Take<float>>;
 INSTANTIATE_VERSIONS(TakeCuda, Take<float>);
 
-TEST_P(TakeCuda, HasTheReferencesBits) {
+TEST_P(TakeCuda, MatchesReferenceBits) {
   for (const auto& [problem, indices] : cases()) {
     const auto take = [&p = problem, &i = indices](Arrays& at) {
       return Take<float>{p, at.in(i), at.in_out(values_of(p.count, 2)), at.out<float>(p.k)};
@@ -196,7 +196,7 @@ TEST_P(TakeCuda, HasTheReferencesBits) {
 using ScatterCuda = CudaTest<Scatter<float>>;
 INSTANTIATE_VERSIONS(ScatterCuda, Scatter<float>);
 
-TEST_P(ScatterCuda, HasTheReferencesBits) {
+TEST_P(ScatterCuda, MatchesReferenceBits) {
   for (const auto& [problem, indices] : cases())
     for (const bool add : {false, true}) {
       const auto scatter = [&p = problem, &i = indices, add](Arrays& at) {
@@ -207,18 +207,18 @@ TEST_P(ScatterCuda, HasTheReferencesBits) {
     }
 }
 
-TEST(SparseCuda, Refusals) {
+TEST(SparseCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   EXPECT_EQ(refused(1, Gather{{4, 5}, nullptr, nullptr, 1, nullptr}),
-            "gather v1 value_per_thread: 5 of 4 coordinates: there must be at least one and no more than all");
+            "gather v1 value_per_thread: 5 of 4 coordinates: k must be between 1 and the coordinate count");
   EXPECT_EQ(refused(1, Take<float>{{0, 0}, nullptr, nullptr, nullptr}),
-            "take v1 value_per_thread: 0 coordinates: there must be 1 to 2147483647");
+            "take v1 value_per_thread: 0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(refused(1, Scatter<float>{{4, 0}, nullptr, nullptr, nullptr, false}),
-            "scatter v1 value_per_thread: 0 of 4 coordinates: there must be at least one and no more than all");
+            "scatter v1 value_per_thread: 0 of 4 coordinates: k must be between 1 and the coordinate count");
   const auto significant = [](int64_t count, float threshold) {
     return refused(1, Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
   };
-  EXPECT_EQ(significant(0, 1), "significant v1 ballots: 0 coordinates: there must be 1 to 2147483647");
+  EXPECT_EQ(significant(0, 1), "significant v1 ballots: 0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(significant(1, -1), "significant v1 ballots: a threshold of -1: it must be finite and not negative");
 }
 

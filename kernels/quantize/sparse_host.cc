@@ -82,13 +82,13 @@ constexpr int64_t kMost = std::numeric_limits<int32_t>::max();
 }  // namespace
 
 std::string why_not(const Sparse& problem) {
-  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: there must be 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
   if (problem.k >= 1 && problem.k <= problem.count) return "";
-  return fmt::format("{} of {} coordinates: there must be at least one and no more than all", problem.k, problem.count);
+  return fmt::format("{} of {} coordinates: k must be between 1 and the coordinate count", problem.k, problem.count);
 }
 
 std::string why_not(const Significance& problem) {
-  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: there must be 1 to {}", problem.count, kMost);
+  if (problem.count < 1 || problem.count > kMost) return fmt::format("{} coordinates: expected 1 to {}", problem.count, kMost);
   if (problem.threshold >= 0 && problem.threshold <= std::numeric_limits<float>::max()) return "";
   return fmt::format("a threshold of {}: it must be finite and not negative", problem.threshold);
 }

@@ -18,22 +18,22 @@ INSTANTIATE_TEST_SUITE_P(Versions, TopKVersions, kBoth, name_of);
 
 TEST_P(TopKVersions, ByHand) {
   const Values x{1, -5, 0.5f, 5, -0.0f, 3, 0, -3};
-  EXPECT_EQ(top(GetParam(), x, 1), (Indices{1})) << "of -5 and 5 the first";
+  EXPECT_EQ(top(GetParam(), x, 1), (Indices{1})) << "-5 and 5 tie";
   EXPECT_EQ(top(GetParam(), x, 2), (Indices{1, 3}));
-  EXPECT_EQ(top(GetParam(), x, 3), (Indices{1, 3, 5})) << "of 3 and -3 the first";
-  EXPECT_EQ(top(GetParam(), x, 7), (Indices{0, 1, 2, 3, 4, 5, 7})) << "of -0 and 0 the first";
+  EXPECT_EQ(top(GetParam(), x, 3), (Indices{1, 3, 5})) << "3 and -3 tie";
+  EXPECT_EQ(top(GetParam(), x, 7), (Indices{0, 1, 2, 3, 4, 5, 7})) << "-0 and 0 tie";
   EXPECT_EQ(top(GetParam(), x, 8), (Indices{0, 1, 2, 3, 4, 5, 6, 7}));
   EXPECT_EQ(top(GetParam(), Values{7}, 1), (Indices{0}));
 }
 
-TEST_P(TopKVersions, WhatIsNotFiniteComesFirst) {
+TEST_P(TopKVersions, NonFiniteValuesAreSelectedFirst) {
   EXPECT_EQ(top(GetParam(), Values{1, -INFINITY, 2, NAN, 3}, 1), (Indices{3}));
   EXPECT_EQ(top(GetParam(), Values{1, -INFINITY, 2, -NAN, 3}, 2), (Indices{1, 3}));
-  EXPECT_EQ(top(GetParam(), Values{FLT_TRUE_MIN, 0, -2 * FLT_TRUE_MIN}, 2), (Indices{0, 2})) << "denormals are numbers";
+  EXPECT_EQ(top(GetParam(), Values{FLT_TRUE_MIN, 0, -2 * FLT_TRUE_MIN}, 2), (Indices{0, 2})) << "denormals are not flushed";
 }
 
 // The residual is at most 1 - k / n of the tensor, with equality if all magnitudes are equal.
-TEST_P(TopKVersions, Contracts) {
+TEST_P(TopKVersions, IsAContraction) {
   const Values x = test_arrays::normals<float>(1000, 1);
   for (const int64_t k : {1, 100, 999}) {
     Values kept = x, sent(static_cast<std::size_t>(k));
@@ -44,7 +44,7 @@ TEST_P(TopKVersions, Contracts) {
   }
 }
 
-TEST(TopK, HostHasTheReferencesIndices) {
+TEST(TopK, HostMatchesReferenceIndices) {
   for (const int64_t count : {1, 2, 31, 257, 2048, 5000}) {
     auto cases = all_values(count);
     cases.push_back({"seven values", test_arrays::small_integers<float>(count, 3, 2)});
@@ -59,9 +59,9 @@ TEST(TopK, HostHasTheReferencesIndices) {
   }
 }
 
-TEST_P(TopKVersions, Refusals) {
-  EXPECT_EQ(refused(GetParam(), TopK{{0, 1}, nullptr, nullptr}), "0 coordinates: there must be 1 to 2147483647");
-  EXPECT_EQ(refused(GetParam(), TopK{{3, 4}, nullptr, nullptr}), "4 of 3 coordinates: there must be at least one and no more than all");
+TEST_P(TopKVersions, RejectsInvalidArguments) {
+  EXPECT_EQ(refused(GetParam(), TopK{{0, 1}, nullptr, nullptr}), "0 coordinates: expected 1 to 2147483647");
+  EXPECT_EQ(refused(GetParam(), TopK{{3, 4}, nullptr, nullptr}), "4 of 3 coordinates: k must be between 1 and the coordinate count");
 }
 
 using RandomKVersions = HostTest;
@@ -77,7 +77,7 @@ TEST_P(RandomKVersions, SubsetsAscend) {
   }
 }
 
-TEST_P(RandomKVersions, TheKeyDecides) {
+TEST_P(RandomKVersions, SubsetDependsOnTheKey) {
   const Indices one = drawn(GetParam(), 500, 50);
   EXPECT_EQ(one, drawn(GetParam(), 500, 50));
   EXPECT_NE(one, drawn(GetParam(), 500, 50, Draws(5, 0, 10, Purpose::codec)));
@@ -99,7 +99,7 @@ TEST_P(RandomKVersions, CoordinatesAndPairsAreEquallyLikely) {
     }
 }
 
-TEST(RandomK, HostHasTheReferencesIndices) {
+TEST(RandomK, HostMatchesReferenceIndices) {
   for (const int64_t count : {1, 3, 63, 64, 65, 1000, 5003})
     for (const int64_t k : {int64_t{1}, count / 3, count - 1, count})
       if (k > 0) {
@@ -107,10 +107,10 @@ TEST(RandomK, HostHasTheReferencesIndices) {
       }
 }
 
-TEST_P(RandomKVersions, Refusals) {
-  EXPECT_EQ(refused(GetParam(), RandomK{{3, 4}, kDraws, nullptr}), "4 of 3 coordinates: there must be at least one and no more than all");
+TEST_P(RandomKVersions, RejectsInvalidArguments) {
+  EXPECT_EQ(refused(GetParam(), RandomK{{3, 4}, kDraws, nullptr}), "4 of 3 coordinates: k must be between 1 and the coordinate count");
   EXPECT_EQ(refused(GetParam(), RandomK{{3, 2}, Draws(1, 0, 0, Purpose::codec, 2), nullptr}),
-            "random numbers from 2 on: it must be a multiple of 4");
+            "random stream offset 2 must be a multiple of 4");
 }
 
 using SignificantVersions = HostTest;
@@ -122,7 +122,7 @@ void significant_by_hand(By by) {
     return significant(by, v, w, threshold);
   };
   EXPECT_EQ(found({1, -1, 1, 0, 0, -3, 2}, {3, -1.5, 2, 1, 0, 0, -8}, 0.5), (Indices{1, 5}))
-      << "a half is not more than a half, and 0 never is";
+      << "the comparison is strict, and 0 is never significant";
   EXPECT_EQ(found({1, 0, -1}, {INFINITY, 5, 1}, 0), (Indices{0, 2}));
   EXPECT_EQ(found({NAN, 1, INFINITY, 0, -INFINITY}, {1, NAN, 1, NAN, INFINITY}, 0.5), (Indices{0, 1, 2}));
   EXPECT_EQ(found({1, 2, 3}, {1, 1, 1}, 0.5), (Indices{0, 1, 2}));
@@ -131,12 +131,12 @@ TEST_P(SignificantVersions, ByHandInFloat) { significant_by_hand<float>(GetParam
 TEST_P(SignificantVersions, ByHandInDouble) { significant_by_hand<double>(GetParam()); }
 
 // The ratio of adjacent floats would round to 1 in float. The comparison must use the exact values.
-TEST_P(SignificantVersions, TheNextFloatIsMore) {
+TEST_P(SignificantVersions, OneUlpAboveTheThresholdIsSignificant) {
   const float w = 1.7f, above = std::nextafter(w, 2.0f);
   EXPECT_EQ(significant(GetParam(), Values{w, above}, Values{w, w}, 1), (Indices{1}));
 }
 
-TEST(Significant, HostHasTheReferencesIndices) {
+TEST(Significant, HostMatchesReferenceIndices) {
   for (const int64_t count : {1, 2, 1000}) {
     const Values w = test_arrays::normals<float>(count, 3);
     for (const auto& [name, v] : all_values(count))
@@ -147,11 +147,11 @@ TEST(Significant, HostHasTheReferencesIndices) {
   }
 }
 
-TEST_P(SignificantVersions, Refusals) {
+TEST_P(SignificantVersions, RejectsInvalidArguments) {
   const auto said = [](int64_t count, double threshold) {
     return refused(GetParam(), Significant<float>{{count, threshold}, nullptr, nullptr, nullptr, nullptr});
   };
-  EXPECT_EQ(said(0, 1), "0 coordinates: there must be 1 to 2147483647");
+  EXPECT_EQ(said(0, 1), "0 coordinates: expected 1 to 2147483647");
   EXPECT_EQ(said(1, -0.5), "a threshold of -0.5: it must be finite and not negative");
   EXPECT_EQ(said(1, NAN), "a threshold of nan: it must be finite and not negative");
   EXPECT_EQ(said(1, INFINITY), "a threshold of inf: it must be finite and not negative");
@@ -180,7 +180,7 @@ TEST_P(SparseVersions, ByHand) {
 }
 
 // Each input's bits, including NaN payloads and signed zeros, end up in either the message or the residual.
-TEST_P(SparseVersions, SentPlusKeptIsWhatWasGiven) {
+TEST_P(SparseVersions, SentPlusResidualEqualsInput) {
   for (const auto& [name, given] : all_values(100)) {
     Values kept = given, sent(34), out(100);
     Indices indices;
@@ -197,7 +197,7 @@ TEST_P(SparseVersions, SentPlusKeptIsWhatWasGiven) {
   }
 }
 
-TEST_P(SparseVersions, GatherWithFactorOneMovesBits) {
+TEST_P(SparseVersions, GatherWithFactorOnePreservesBits) {
   const Values x{NAN, -0.0f, FLT_TRUE_MIN, -INFINITY};
   const Indices indices{0, 1, 2, 3};
   Values values(4);
@@ -205,15 +205,15 @@ TEST_P(SparseVersions, GatherWithFactorOneMovesBits) {
   EXPECT_EQ(std::memcmp(values.data(), x.data(), 16), 0);
 }
 
-TEST_P(SparseVersions, Refusals) {
+TEST_P(SparseVersions, RejectsInvalidArguments) {
   const auto of = [](Sparse problem, Indices indices) {
     Values values(8), x(8);
     return refused(GetParam(), Gather{problem, indices.data(), x.data(), 1, values.data()});
   };
-  EXPECT_EQ(of({0, 1}, {0}), "0 coordinates: there must be 1 to 2147483647");
-  EXPECT_EQ(of({int64_t{1} << 31, 1}, {0}), "2147483648 coordinates: there must be 1 to 2147483647");
-  EXPECT_EQ(of({4, 0}, {0}), "0 of 4 coordinates: there must be at least one and no more than all");
-  EXPECT_EQ(of({4, 5}, {0}), "5 of 4 coordinates: there must be at least one and no more than all");
+  EXPECT_EQ(of({0, 1}, {0}), "0 coordinates: expected 1 to 2147483647");
+  EXPECT_EQ(of({int64_t{1} << 31, 1}, {0}), "2147483648 coordinates: expected 1 to 2147483647");
+  EXPECT_EQ(of({4, 0}, {0}), "0 of 4 coordinates: k must be between 1 and the coordinate count");
+  EXPECT_EQ(of({4, 5}, {0}), "5 of 4 coordinates: k must be between 1 and the coordinate count");
   EXPECT_EQ(of({4, 2}, {0, 4}), "index 1 of 2 is 4 after 0: indices must ascend within [0, 4)");
   EXPECT_EQ(of({4, 2}, {1, 1}), "index 1 of 2 is 1 after 1: indices must ascend within [0, 4)");
   EXPECT_EQ(of({4, 2}, {-1, 1}), "index 0 of 2 is -1 after -1: indices must ascend within [0, 4)");

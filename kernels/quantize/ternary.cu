@@ -21,7 +21,7 @@ constexpr int kBlock = 256;
 // partials [2][chunks] gets the sums of deviations and of their squares if clipping, and the largest magnitudes otherwise.
 template <int kWidth>
 __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t count, bool is_clipped, const float* x, double* partials) {
-  __shared__ double of_warps[2][kWarpsOfBlock];
+  __shared__ double of_warps[2][kWarpsPerBlock];
   const int64_t begin = blockIdx.x * kChunk, end = min(begin + kChunk, count);
   const float first = x[0];
   double sum_or_largest[kWidth] = {}, squares[kWidth] = {};
@@ -35,7 +35,7 @@ __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t
       else sum_or_largest[c] = Larger()(sum_or_largest[c], fabs(double(v.of[c])));
     }
   }
-  const auto of_block = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsOfBlock], auto combine) {
+  const auto of_block = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {
     return tree_of_block(tree_of_thread(lane, combine), scratch, combine);
   };
   const double of_chunk = is_clipped ? of_block(sum_or_largest, of_warps[0], Plus()) : of_block(sum_or_largest, of_warps[0], Larger());
@@ -46,7 +46,7 @@ __global__ void __launch_bounds__(kLanes / kWidth) ternary_shares_kernel(int64_t
 }
 
 __global__ void __launch_bounds__(kLanes) ternary_scale_kernel(Ternary problem, int64_t chunks, const double* partials, float* scale) {
-  __shared__ double of_warps[2][kWarpsOfBlock];
+  __shared__ double of_warps[2][kWarpsPerBlock];
   uint32_t bits;
   if (problem.is_clipped()) {
     const double sum = lanes_of_block(chunks, partials, of_warps[0], Plus());

@@ -93,7 +93,7 @@ TEST_P(TernaryVersions, EveryNumberIsZeroOrTheScale) {
     }
 }
 
-TEST_P(TernaryVersions, WhatIsNotFiniteSpoilsEverything) {
+TEST_P(TernaryVersions, NonFiniteInputMakesEverythingNan) {
   const Message nothing{0x7FC00000, 0, 0, 0, 0, 0, 0};
   for (const float clip : {0.0f, 2.5f})
     for (const auto& [name, x] : not_finite_values(70)) {
@@ -109,14 +109,14 @@ TEST_P(TernaryVersions, WhatIsNotFiniteSpoilsEverything) {
   for (const float v : decoded(70, nothing)) EXPECT_TRUE(std::isnan(v));
 }
 
-TEST_P(TernaryVersions, DrawsBelongToCoordinates) {
+TEST_P(TernaryVersions, DrawsAreIndexedByCoordinate) {
   const Values x(256, 0.3f);
   const Message whole = encoded(GetParam(), {256, 0}, x, 1, 1);
   const Message half = encoded(GetParam(), {128, 0}, Values(128, 0.3f), 1, 1, Draws(77, 1, 2, Purpose::codec, 128));
   EXPECT_TRUE(same_words(std::span(half).subspan(1), std::span(whole).subspan(1 + 8)));
 }
 
-TEST(Ternary, HostHasTheReferencesBytes) {
+TEST(Ternary, HostMatchesReferenceBytes) {
   for (const int64_t count : {1, 2, 31, 32, 33, 255, 257, 2047, 2048, 2049, 9001})
     for (const float clip : {0.0f, 1.0f, 2.5f}) {
       const Ternary problem{count, clip};
@@ -130,14 +130,14 @@ TEST(Ternary, HostHasTheReferencesBytes) {
     }
 }
 
-TEST_P(TernaryVersions, Refusals) {
+TEST_P(TernaryVersions, RejectsInvalidArguments) {
   const auto of = [](Ternary problem, int64_t first = 0) {
     return refused(GetParam(), TernaryEncode{problem, Draws(1, 0, 0, Purpose::codec, first), nullptr, nullptr, nullptr, nullptr});
   };
-  EXPECT_EQ(of({0, 0}), "0 coordinates: there must be 1 to 17179869184");
+  EXPECT_EQ(of({0, 0}), "0 coordinates: expected 1 to 17179869184");
   EXPECT_EQ(of({4, -1}), "clipping at -1 standard deviations: it must be positive, or 0 for none");
   EXPECT_EQ(of({4, NAN}), "clipping at nan standard deviations: it must be positive, or 0 for none");
-  EXPECT_EQ(of({4, 0}, 1), "random numbers from 1 on: it must be a multiple of 4");
+  EXPECT_EQ(of({4, 0}, 1), "random stream offset 1 must be a multiple of 4");
   EXPECT_EQ(refused(GetParam(), TernaryScale{{4, INFINITY}, nullptr, nullptr}),
             "clipping at inf standard deviations: it must be positive, or 0 for none");
 }

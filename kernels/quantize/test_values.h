@@ -83,7 +83,7 @@ inline ::testing::AssertionResult same_floats(std::span<const float> got, std::s
 
 /// Values on either side of the stochastic rounding threshold. Elements whose draw is below 2^24, so that draw / 2^32 is an exact float,
 /// alternate between (draw + 1) / 2^32 and draw / 2^32. At scale 1 these round to 1 and 0. Every 32nd element is 1, and the rest are 0.
-inline Values at_their_draws(int64_t count, const Draws& draws) {
+inline Values at_rounding_thresholds(int64_t count, const Draws& draws) {
   Values values(static_cast<std::size_t>(count));
   bool up = false;
   for (int64_t i = 0; i < count; ++i) {
@@ -247,17 +247,17 @@ Memory memory_of(const device::Version<Arguments>&) {
 }
 
 /// Runs the operation with the arguments make(arrays) and returns the arrays.
-template <class Who, class Make>
-Arrays called(const Who& who, Make make) {
-  Arrays arrays(memory_of(who));
-  run(who, make(arrays));
+template <class Implementation, class Make>
+Arrays called(const Implementation& implementation, Make make) {
+  Arrays arrays(memory_of(implementation));
+  run(implementation, make(arrays));
   EXPECT_TRUE(arrays.finish());
   return arrays;
 }
 
-template <class Who, class Make>
-::testing::AssertionResult same_as_reference(const Who& who, Make make, bool any_nan = false) {
-  return called(who, make).same(called(kReference, make), any_nan);
+template <class Implementation, class Make>
+::testing::AssertionResult same_as_reference(const Implementation& implementation, Make make, bool any_nan = false) {
+  return called(implementation, make).same(called(kReference, make), any_nan);
 }
 
 /// Fixture that runs on every CUDA version of an operation. Skips without a device.
@@ -267,10 +267,10 @@ class CudaTest : public testing::TestWithParam<device::Version<Arguments>> {
   void SetUp() override { NEEDS_DEVICE(); }
   /// Compares with the reference unless the version rejects the problem.
   template <class Make>
-  void expect_reference_if_taken(Make make) {
+  void expect_reference_if_supported(Make make) {
     try {
       EXPECT_TRUE(same_as_reference(this->GetParam(), make));
-    } catch (const device::NotTaken&) {
+    } catch (const device::UnsupportedProblem&) {
     }
   }
 };
@@ -327,10 +327,10 @@ inline auto drawing(const Sparse& problem, const Draws& draws) {
 }
 
 /// The significant coordinates.
-template <class T, class Who>
-Indices significant(const Who& who, const AlignedVector<T>& v, const AlignedVector<T>& w, double threshold) {
+template <class T, class Implementation>
+Indices significant(const Implementation& implementation, const AlignedVector<T>& v, const AlignedVector<T>& w, double threshold) {
   const int64_t count = std::ssize(v);
-  const Arrays arrays = called(who, [&](Arrays& at) {
+  const Arrays arrays = called(implementation, [&](Arrays& at) {
     int64_t* const found = at.out<int64_t>(1);
     return Significant<T>{{count, threshold}, at.in(v), at.in(w), at.out<int32_t>(count), found};
   });

@@ -119,9 +119,9 @@ TEST_P(SgdCuda, MomentumZeroTouchesNoBufferAndNothingDecaysAtZero) {
   expect_reference(GetParam(), layouts()[3], {0.13, 0.5, 0, false, 1, false}, true, true, false);
 }
 
-TEST_P(SgdCuda, DrawnLayouts) {
+TEST_P(SgdCuda, RandomLayouts) {
   NEEDS_DEVICE();
-  for (int64_t i = 0; i < test_arrays::drawn_cases(3, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
     test_arrays::Draw draw(i);
     std::vector<int64_t> lengths, statistics;
     for (int64_t count = draw.from(1, 9); count > 0; --count) lengths.push_back(draw.from(1, draw.from(0, 3) == 0 ? 3000 : 60));
@@ -148,7 +148,7 @@ TEST(SgdCudaTable, CountsElementsAndBytes) {
   EXPECT_EQ((Step{table, {.frozen_statistics = true}, nullptr, nullptr, nullptr, nullptr, true}.bytes_read()), 4 * (2 * 1028 + 32));
 }
 
-TEST(SgdCudaTable, Refusals) {
+TEST(SgdCudaTable, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   const DeviceLayout layout(layout_of({16}, {})), empty{Layout()};
   DeviceArray<float> a(20);

@@ -95,7 +95,7 @@ TEST_P(Sgd, AdamOnAConstantGradientMovesByTheRate) {
   }
 }
 
-TEST_P(Sgd, AdamKeepsOrMovesEachMomentAlone) {
+TEST_P(Sgd, AdamMomentsAreUpdatedIndependently) {
   const Options options{.lr = 0, .momentum = 0.5, .second_momentum = 0.75};
   for (const bool first : {false, true})
     for (const bool second : {false, true}) {

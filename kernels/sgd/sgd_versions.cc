@@ -9,7 +9,7 @@ namespace {
 std::string any(const Step& a) {
   if (a.second_moment && !a.momentum) return "a second moment without the first";
   if (a.table.range_count < 1) return "a layout without tensors";
-  if (ceil_div(a.table.size, 256) > device::kMostBlocks) return fmt::format("{} elements: too many for a grid", a.table.size);
+  if (ceil_div(a.table.size, 256) > device::kMaxBlocks) return fmt::format("{} elements: too many for a grid", a.table.size);
   return "";
 }
 

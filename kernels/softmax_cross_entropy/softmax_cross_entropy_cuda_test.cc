@@ -34,7 +34,7 @@ std::vector<Shape> shapes() {
     result.push_back({1, 128 * registers + 20});
     result.push_back({1, 128 * registers + 128});
   }
-  for (int64_t i = 0; i < test_arrays::drawn_cases(4, 200); ++i) {
+  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
     test_arrays::Draw draw(i);
     result.push_back({draw.from(1, 20), draw.from(1, 150)});
   }
@@ -219,7 +219,7 @@ TEST_P(EvaluateCuda, IsExactForEqualLogits) {
   }
 }
 
-TEST_P(LossAndGradientCuda, NanInfinityAndLabelsThatAreNoneShow) {
+TEST_P(LossAndGradientCuda, NanInfinityAndInvalidLabelsAreVisible) {
   NEEDS_DEVICE();
   for (const int64_t classes : {4, 40}) {
     Inputs in = draw({7, classes}, 1);
@@ -277,7 +277,7 @@ TEST_P(EvaluateCuda, TiesGoToTheLowestClassAndNanIsWrong) {
   }
 }
 
-TEST_P(EvaluateCuda, TheFirstFiveClasses) {
+TEST_P(EvaluateCuda, TopFive) {
   NEEDS_DEVICE();
   for (const int64_t classes : {4, 8, 68, 1024}) {
     const auto top = [&](auto change) { return evaluation_after(GetParam(), classes, change).correct_top5; };
@@ -292,7 +292,7 @@ TEST_P(EvaluateCuda, TheFirstFiveClasses) {
   }
 }
 
-TEST(SoftmaxCrossEntropyCuda, Refusals) {
+TEST(SoftmaxCrossEntropyCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> a(64);
   DeviceArray<int32_t> labels(1);

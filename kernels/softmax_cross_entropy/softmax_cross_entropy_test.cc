@@ -145,7 +145,7 @@ TEST(SoftmaxCrossEntropy, TiesGoToTheLowestClassAndNanIsWrong) {
   }
 }
 
-TEST(SoftmaxCrossEntropy, TheFirstFiveClasses) {
+TEST(SoftmaxCrossEntropy, TopFive) {
   const float nan = std::numeric_limits<float>::quiet_NaN();
   const float logits[] = {7, 1, 6, 2, 5, 3, 4, /**/ 1, 1, 1, 1, 1, 1, 1, /**/ 9, nan, 0, 0, 0, 0, 0};
   const auto found = [&](auto version, int64_t row) {  // the labels that count as correct
@@ -157,14 +157,15 @@ TEST(SoftmaxCrossEntropy, TheFirstFiveClasses) {
   for (const auto version : {kReference, kHost}) {
     EXPECT_EQ(found(version, 0), "02456");
     EXPECT_EQ(found(version, 1), "01234") << "the lowest classes win a tie";
-    EXPECT_EQ(found(version, 2), "") << "a NaN is wrong, wherever it stands";
+    EXPECT_EQ(found(version, 2), "") << "a NaN in any position counts as a miss";
     const int32_t labels[] = {1, 2};
-    EXPECT_EQ(evaluate<float>(version, {2, 3, logits, labels, nullptr}).correct_top5, 2) << "of three classes all are among the first five";
+    EXPECT_EQ(evaluate<float>(version, {2, 3, logits, labels, nullptr}).correct_top5, 2)
+        << "with three classes, every label is in the top five";
     EXPECT_EQ(evaluate<float>(version, {1, 3, logits + 14, labels, nullptr}).correct_top5, 0);
   }
 }
 
-TEST(SoftmaxCrossEntropy, RefusesALabelOutsideTheClasses) {
+TEST(SoftmaxCrossEntropy, RejectsALabelOutsideTheClasses) {
   const float logits[] = {1, 2, 3};
   float losses[1], gradient[3];
   for (int32_t label : {-1, 3}) {

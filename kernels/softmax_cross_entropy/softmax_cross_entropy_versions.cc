@@ -5,13 +5,13 @@
 namespace skewbench::softmax_cross_entropy {
 namespace {
 
-constexpr int64_t kMostClasses = 1 << 28;  // five times this must fit into an int
+constexpr int64_t kMaxClasses = 1 << 28;  // five times this must fit into an int
 
 template <class Arguments>
 std::string any(const Arguments& a) {
   if (a.n < 1 || a.classes < 1) return fmt::format("{} samples of {} classes: sizes must be positive", a.n, a.classes);
-  if (a.classes > kMostClasses) return fmt::format("{} classes: the limit is {}", a.classes, kMostClasses);
-  if (a.n > device::kMostBlocks || product({4, a.n, a.classes}) < 0)
+  if (a.classes > kMaxClasses) return fmt::format("{} classes: the limit is {}", a.classes, kMaxClasses);
+  if (a.n > device::kMaxBlocks || product({4, a.n, a.classes}) < 0)
     return fmt::format("{} samples of {} classes: too many for a grid", a.n, a.classes);
   return "";
 }

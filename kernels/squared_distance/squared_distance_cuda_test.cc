@@ -52,7 +52,7 @@ TEST(SquaredDistanceCuda, AnyNumbersWithinTheBound) {
     }
 }
 
-TEST(SquaredDistanceCuda, EqualVectorsAndBrokenOnes) {
+TEST(SquaredDistanceCuda, EqualAndNonFiniteVectors) {
   NEEDS_DEVICE();
   for (const auto& version : distance_versions()) {
     auto a = test_arrays::normals<float>(300, 7), b = a;

@@ -28,7 +28,7 @@ TEST(SquaredDistance, DifferencesAreNotRoundedToFloat) { EXPECT_EQ(distance_of<f
 TEST(SquaredDistance, IsZeroForEqualVectorsOnly) {
   const float tiny = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(distance_of<float>({1, 5}, {1, 5}), 0);
-  EXPECT_GT(distance_of<float>({0, 5}, {tiny, 5}), 0) << "the smallest difference of floats has a square in double";
+  EXPECT_GT(distance_of<float>({0, 5}, {tiny, 5}), 0) << "the smallest float difference must not underflow when squared";
   EXPECT_TRUE(std::isnan(distance_of<float>({1, NAN}, {1, NAN})));
 }
 

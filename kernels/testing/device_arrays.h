@@ -99,8 +99,8 @@ class ExactInput {
 /// loop takes more than twice the unroll factor (usually 4).
 class FewBlocks {
  public:
-  explicit FewBlocks(int64_t blocks) : before_(device::most_striding_blocks) { device::most_striding_blocks = blocks; }
-  ~FewBlocks() { device::most_striding_blocks = before_; }
+  explicit FewBlocks(int64_t blocks) : before_(device::max_grid_stride_blocks) { device::max_grid_stride_blocks = blocks; }
+  ~FewBlocks() { device::max_grid_stride_blocks = before_; }
   FewBlocks(const FewBlocks&) = delete;
   FewBlocks& operator=(const FewBlocks&) = delete;
 
@@ -111,7 +111,7 @@ class FewBlocks {
 /// Runs a version synchronously, with a NaN-filled workspace of exactly the requested size.
 template <class Version, class Arguments>
 void run_version(const Version& version, const char* operation, const Arguments& arguments) {
-  device::require_taken(version, operation, arguments);
+  device::require_supported(version, operation, arguments);
   const int64_t bytes = version.workspace_bytes(arguments);
   device::Array<unsigned char> workspace(bytes);
   if (bytes > 0) device::fill_bytes(workspace.data(), 0xFF, bytes, nullptr);

@@ -147,7 +147,7 @@ void exact_on_unaligned(const Version<Arguments>& version, const Case& at) {
 }
 
 template <class Arguments, class Case>
-void within_bound_and_twice_the_same(const Version<Arguments>& version, const std::vector<Case>& cases) {
+void within_bound_and_deterministic(const Version<Arguments>& version, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
     SCOPED_TRACE(text(at));
     const Inputs in = randoms(sizes(at));
@@ -171,7 +171,7 @@ void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::ve
     for (const Extras extras : kExtras) try {
         EXPECT_TRUE(same_numbers(run(*vendor, at, in, extras), reference<Arguments>(at, in, extras))) << text(at);
         ++taken;
-      } catch (const device::NotTaken& refusal) {
+      } catch (const device::UnsupportedProblem& refusal) {
         fmt::print("{}: {}\n", text(at), refusal.what());
       }
   }
@@ -181,7 +181,7 @@ void vendor_is_exact_on_integers(const Version<Arguments>* vendor, const std::ve
 /// NaN must appear exactly where the reference has it, so a sum must not read past its end, even to multiply by zero. Use unpadded shapes,
 /// since taps on the padding do multiply by zero.
 template <class Arguments, class Case>
-void nan_arrives(const Version<Arguments>& version, const Case& at, Array Inputs::* operand) {
+void nan_propagates(const Version<Arguments>& version, const Case& at, Array Inputs::* operand) {
   const Inputs clean = integers(sizes(at));
   for (std::size_t position = 0; position < (clean.*operand).size(); position += 9) {
     SCOPED_TRACE(fmt::format("NaN at {}", position));
@@ -234,10 +234,10 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
     add("ExactWithEveryExtra" + name, [=] { exact_with_every_extra(version, shapes.extra); });
     add("ExactOnThirteenBits" + name, [=] { exact_on_thirteen_bits(version, shapes.quads); });
     add("ExactOnUnalignedArrays" + name, [=] { exact_on_unaligned(version, shapes.quads); });
-    add("WithinBoundAndTwiceTheSame" + name, [=] { within_bound_and_twice_the_same(version, shapes.random); });
-    add("ANaNArrives" + name, [=] {
-      for (const auto& at : shapes.unpadded) nan_arrives(version, at, operands[0]);
-      for (std::size_t i = 1; i < operands.size(); ++i) nan_arrives(version, shapes.unpadded[0], operands[i]);
+    add("WithinBoundAndDeterministic" + name, [=] { within_bound_and_deterministic(version, shapes.random); });
+    add("PropagatesNan" + name, [=] {
+      for (const auto& at : shapes.unpadded) nan_propagates(version, at, operands[0]);
+      for (std::size_t i = 1; i < operands.size(); ++i) nan_propagates(version, shapes.unpadded[0], operands[i]);
     });
   }
   add("DirectStridesOverItsOutputs", [=] {

@@ -21,7 +21,7 @@ namespace skewbench::test_arrays {
 
 /// Number of random cases to run: `whole` under `make test-full`, which sets SKEWBENCH_TEST_FULL, and otherwise `sample`. Case i depends
 /// only on its index, so the sample is a prefix of the full set.
-inline int64_t drawn_cases(int64_t sample, int64_t whole) {
+inline int64_t random_case_count(int64_t sample, int64_t whole) {
   const char* full = std::getenv("SKEWBENCH_TEST_FULL");
   return full && *full ? whole : sample;
 }

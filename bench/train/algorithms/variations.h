@@ -30,7 +30,7 @@ std::vector<std::string> variations(const Entry& entry) {
     if (value != parameter.standard) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);
   };
   for (const Parameter& parameter : entry.parameters) {
-    const std::vector<std::string> words = words_of(parameter);
+    const std::vector<std::string> words = choices_of(parameter);
     for (const std::string& word : words) add(parameter, word, counts);
     if (!words.empty()) continue;
     if (parameter.range.ends_with("..")) add(parameter, small(parameter));
