@@ -4,8 +4,8 @@
 # The libraries that sources.txt pins become static libraries and headers in DEPS. Fashion-MNIST goes to DEPS/share/datasets.
 # Needs a C and a C++ compiler, make, tar, and curl or wget. oneDNN needs cmake, which pip installs where it is missing.
 #
-# Environment: CXX; MIRROR (of Debian, instead of its own address) or TARBALLS (a folder with the files, where there is no
-# internet); ONLY (names from sources.txt: where a module brings oneDNN, its minutes of compiling are spared).
+# Environment: CXX; MIRROR (a Debian mirror) or TARBALLS (a folder with the files, for machines without internet);
+# ONLY (names from sources.txt, for example to skip oneDNN when a module provides it).
 set -euo pipefail
 
 deps=${1:?"usage: deps.sh DEPS"}
@@ -28,7 +28,7 @@ prefix=$work/prefix
 ln -s "$deps" "$prefix"
 trap 'rm -rf "$work"' EXIT
 
-# fetch FILE PATH SHA256: FILE in $work, with this checksum, or stop.
+# fetch FILE PATH SHA256: puts FILE into $work. Stops if its checksum differs.
 fetch() {
   local file=$work/$1 sum
   if [ -n "$tarballs" ]; then
@@ -49,7 +49,7 @@ fetch() {
   fi
 }
 
-# unpack FILE DIR. tar leans on the programs xz and bzip2; Python brings its own.
+# unpack FILE DIR. tar needs the programs xz and bzip2, so Python is the fallback.
 unpack() {
   local file=$1
   [[ $1 != *.deb ]] || { ar p "$1" data.tar.xz >"$work/data.tar.xz"; file=$work/data.tar.xz; }
@@ -96,7 +96,7 @@ build_zlib() {
   make libz.a install >make.log 2>&1
 }
 
-# The C library alone, for programs of one process. h5py's compressed images need zlib. GCC 14 refuses its implicit int.
+# Builds only the serial C library. Images that h5py compressed need zlib. GCC 14 rejects HDF5's implicit int by default.
 build_hdf5() {
   export CFLAGS="${CFLAGS:-} -Wno-implicit-int"
   ./configure --prefix="$prefix" --with-zlib="$prefix" --disable-shared --with-pic --disable-hl --disable-tests --disable-tools \
@@ -112,7 +112,7 @@ find_cmake() {
     stop "$name needs cmake: load its module, or let pip reach its index"
 }
 
-# Only what the suite calls. oneDNN writes its quick loops when it runs, for the processor it finds: optimising its own code costs
+# Builds only the primitives that the suite calls. oneDNN generates its inner loops at run time, so optimising its own code costs
 # minutes and gains nothing.
 build_onednn() {
   find_cmake

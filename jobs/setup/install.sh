@@ -37,7 +37,7 @@ esac
 parts="$compiler $mpi hdf5 onednn gtest benchmark cli11 fmt zlib python"
 [ -n "${DATA:-}" ] || parts+=" fashion_mnist"  # DATA may hold any data set
 [ "${OPTIONAL:-}" != all_but_python ] || parts=python
-# Tests start its daemons, which only root can. Nobody wants them on a laptop.
+# Only root can start Slurm's daemons for the tests. They are not installed on a laptop.
 [ "${CI:-}" != true ] || is_optional tools || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null || parts+=" slurm"
 
 label() {
@@ -115,7 +115,7 @@ daemons() {
   done
 }
 
-# The places are those of partitions/data_folder.h.
+# Searches the same folders as partitions/data_folder.h.
 images() {
   local places=(${deps:+"$deps/share"} "${XDG_DATA_HOME:-${HOME:-}/.local/share}/skewbench" /usr/local/share /usr/share)
   [ -n "$(find -L "${places[@]/%//datasets}" -maxdepth 3 -ipath '*fashion*/train-images*' -print -quit 2>/dev/null)" ] ||
@@ -170,7 +170,7 @@ install_missing() {
     [ "$(id -u)" = 0 ] || become="sudo -n"
     $become true 2>/dev/null || give_up "installing packages needs root, or sudo without a password"
     say "installing $wanted (log: $log)" | fold -s
-    $become $apt update >"$log" 2>&1  # may fail for one foreign source only, so the installation decides
+    $become $apt update >"$log" 2>&1  # a third-party source may fail without harm
     $become env DEBIAN_FRONTEND=noninteractive $apt install -y --no-install-recommends $wanted >>"$log" 2>&1 ||
       give_up "apt-get failed: $(grep -E '^(E|Err)' "$log" | tail -n1) (log: $log)"
   fi
@@ -207,7 +207,7 @@ make_environment() {
   add "$requirements"
 }
 
-# Whether the toolkit of this nvcc has the binary tools that `make cuda-report` needs. Those of PyPI exist for Linux on x86-64 and Arm.
+# Checks whether the CUDA toolkit has the binary tools for `make cuda-report`. PyPI has them for Linux on x86-64 and Arm.
 has_cuda_tools() {
   local name
   for name in cuobjdump nvdisasm; do

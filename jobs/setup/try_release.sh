@@ -5,8 +5,8 @@
 # each `make TARGET` (default: run), as on a machine that has not seen the project. Prints its last lines (all, if it
 # fails) and what each part took, ends with its exit status and leaves nothing behind. Root only.
 #
-# The host's certificates, proxies and configuration of pip come along. Environment: CI, as make has it; MIRROR, a Debian mirror other than
-# debootstrap's own; TMPDIR, where 3 GB are free.
+# The host's certificates, proxies and pip configuration are copied.
+# Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 3 GB free.
 set -uo pipefail
 
 suite=${1:?"usage: try_release.sh bookworm|trixie [TARGET...]"}
@@ -20,15 +20,15 @@ stop() { say "$*" >&2; exit 1; }
 command -v debootstrap >/dev/null || stop "debootstrap is missing: apt-get install debootstrap"
 unshare --mount --pid --fork true || stop "no mount and process namespaces here, and nothing else cleans up surely"
 
-# Runs as the first process of namespaces of its own. When it ends, the kernel ends what it started and unmounts what it mounted;
-# nobody else ever sees the mounts, so removing the folder cannot reach through them.
+# Runs as process 1 of private namespaces. When it exits, the kernel kills its children and removes its mounts.
+# The mounts are invisible outside, so removing the folder cannot reach through them.
 try() {
   local target code name settings=()
   local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip})
   say "making a bare $suite in $system"
   debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
     { tail -n 5 "$log"; stop "debootstrap failed"; }
-  # A root that is no mount could not have namespaces of its own (make test-slurm).
+  # The root must be a mount point, or make test-slurm cannot create namespaces.
   mount --bind "$system" "$system" && mount -t proc proc "$system/proc" && mount -t sysfs sysfs "$system/sys" &&
     mount -t tmpfs shm "$system/dev/shm" &&
     mount -t devpts -o newinstance,ptmxmode=0666 pts "$system/dev/pts" || stop "cannot mount /proc, /sys and /dev"
@@ -39,7 +39,7 @@ try() {
     tar -chP --null -T - 2>/dev/null | chroot "$system" tar -xP
   mkdir -p "$system/$HOME"
   git clone -q "$root" "$system/skewbench" || stop "cannot clone $root"
-  say "the system took $SECONDS s; the output grows in $log"
+  say "the system took $SECONDS s; the log is $log"
 
   for target in ${targets:-run}; do
     SECONDS=0
@@ -53,17 +53,17 @@ try() {
   done
 }
 
-# The phases' seconds, from the times in front of the log's lines.
+# Prints the seconds of each phase, from the log's timestamps.
 phases() {
   awk '$2 ~ /^(HEADERS|CXX|LINK)$/ {if (!steps++) ready = $1; built = $1} /[0-9]\] PASSED/ && !row {row = $1}
     END {printf "set-up %d s, build %d s, the rest %d s%s", ready, built - ready, $1 - built, row ? "; first row after " row " s" : ""}' \
     "$log"
 }
 
-first="" system=$(mktemp -d) && log=$system/log && chmod 755 "$system" || exit 1  # packages make users, who need their root
+first="" system=$(mktemp -d) && log=$system/log && chmod 755 "$system" || exit 1  # system users must be able to read /
 export suite targets root system log
 export -f try phases say stop
-set -m  # a process group of its own, so that Ctrl-C comes here alone
+set -m  # a separate process group, so that only this script gets Ctrl-C
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 trap '[ -z "$first" ] || pkill -KILL -P "$first"; wait; rm -rf --one-file-system "$system"' EXIT
