@@ -2,8 +2,8 @@
 // epfml/relaysgd algorithms.py relaysum_model and utils/communication.py RelayMechanism).
 //
 // At each step every worker i, with its own value v_i, sends to each neighbour j
-//     m_ij = v_i + sum over k in N(i), k != j, of the m_ki received in the step before,    c_ij = 1 + sum of those c_ki
-// and then forms, with C = 1 + sum_j c_ji of what it just received,
+//     m_ij = v_i + sum over k in N(i), k != j, of the m_ki received in the previous step,  c_ij = 1 + sum of those c_ki
+// and then forms, with C = 1 + sum_j c_ji over the counts just received,
 //     x_i = (v_i + sum_j m_ji + (n - C) * reference) / n.
 // On a tree, every value reaches i exactly once, delayed by its distance. C = n after `diameter` steps. Until then, `reference` replaces
 // the missing values. epfml/relaysgd uses the initial model by default.

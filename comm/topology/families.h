@@ -28,7 +28,7 @@ Circulant torus(int workers);
 /// i sends to i + 2^k modulo n for every 2^k < n.
 Circulant exponential(int workers);
 
-/// Phase k: i sends to i + 2^k modulo n only; as many phases as there are 2^k < n, at least one.
+/// Phase k: i sends to i + 2^k modulo n only. There is one phase for each k with 2^k < n, and at least one.
 std::vector<Circulant> exponential_one_peer(int workers);
 
 /// 18 women and the 14 events that they attended (Davis, Gardner and Gardner, "Deep South", 1941): 32 workers, women

@@ -82,14 +82,14 @@ TEST(Plan, LinesByHand) {
   EXPECT_EQ(tree[1].messages, 3);
   EXPECT_EQ(tree[1].bytes, 120e6);
   EXPECT_EQ(tree[2].bytes, 40e6);
-  // 10 workers: 18 messages of a tenth; by halving 4 for the sums and 4 for the results.
+  // 10 workers: 18 messages, each a tenth of the vector. Recursive halving needs 4 for the sums and 4 for the results.
   EXPECT_EQ(ring_all_reduce(10, kBytes).messages, 18);
   EXPECT_NEAR(ring_all_reduce(10, kBytes).bytes, 72e6, 1e-6);
   EXPECT_EQ(shortest_all_reduce(10, kBytes).messages, 8);
 }
 
 TEST(Plan, ConsensusInWholePeriodsOrNever) {
-  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);  // exact after one
+  EXPECT_EQ(gossip_steps(spectrum(outline("exponential_one_peer", 16), "metropolis"), 4, 0.01), 4);  // exact after one period
   EXPECT_EQ(gossip_steps(spectrum(outline("complete", 50), "metropolis"), 1, 1e-6), 1);
   EXPECT_TRUE(std::isinf(gossip_steps(spectrum(outline("ring", 16), "max_degree"), 1, 0.01)));  // even and odd workers swap
   EXPECT_TRUE(std::isnan(gossip_steps({true, 0.5, std::nan("")}, 1, 0.01)));
@@ -152,7 +152,7 @@ TEST(Plan, TheTableTakesMeasuredLinks) {
 }
 
 TEST(Plan, ComparesMeasurementsWithPredictions) {
-  // Ring: 2 messages of 4.025 ms from each rank. Star: the first rank has workers 0, 1 and 2, who send 7, 1 and 1 messages of 25 us.
+  // Ring: 2 messages of 4.025 ms from each rank. Star: the first rank has workers 0, 1 and 2, which send 7, 1 and 1 messages of 25 us.
   const std::string table = printed([] { print_measured(write_result("plan_test.h5")); });
   EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.05 ms   1.50\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us    225 us   2.00*\n"), std::string::npos) << table;

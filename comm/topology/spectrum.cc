@@ -82,7 +82,7 @@ struct Tridiagonal {
   Vector below;  ///< below[i] couples i and i + 1
 };
 
-/// How many eigenvalues lie below x: the number of negative pivots of T - x I.
+/// Counts the eigenvalues below x by counting the negative pivots of T - x I.
 size_t eigenvalues_below(const Tridiagonal& t, double x) {
   constexpr double kTiny = std::numeric_limits<double>::min();  // replaces a zero pivot
   size_t count = 0;

@@ -74,7 +74,7 @@ struct Topology {
   std::vector<MixingMatrix> weights;  ///< likewise, one for each graph; empty if one of the graphs has none (why_no_weights)
   std::string sentence;               ///< a short description
 
-  /// The graph used at step >= 0 in a lane: that of phase step mod period.
+  /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;
   /// The mixing weights of that graph. Throws if the topology has none.
   const MixingMatrix& mixing(int64_t step, int lane = 0) const;
@@ -90,7 +90,7 @@ struct Topology {
 /// `weights` selects the rule for mixing_matrix().
 Topology make_topology(const std::string& name, int workers, const std::string& weights = "metropolis");
 
-/// All names with one sentence each; an argument is shown as in "file:PATH".
+/// Lists the topologies with their descriptions; an argument is shown as in "file:PATH".
 std::vector<Named> list_topologies();
 
 /// Computes doubly stochastic weights, with w_ii = 1 - sum_j w_ij. Throws for an unknown rule, a negative w_ii, or if why_no_weights()
@@ -103,7 +103,7 @@ MixingMatrix mixing_matrix(const Graph& graph, const std::string& weights = "met
 /// Explains why a directed graph with unequal in-degrees or out-degrees has no such weights. Empty for all other graphs.
 std::string why_no_weights(const Graph& graph);
 
-/// All rules with one sentence each.
+/// Lists the weight rules with their descriptions.
 std::vector<Named> list_weights();
 
 /// Computes push-sum weights, one matrix per graph, for any directed topology. Each worker splits its vector equally between itself and its

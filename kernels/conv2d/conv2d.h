@@ -36,7 +36,7 @@ struct Problem {
   bool operator==(const Problem&) const = default;
 };
 
-/// Caches oneDNN's primitives and the re-laid filters between calls of run_host(). A plan belongs to one layer and one thread. It is
+/// Caches oneDNN's primitives and the reordered filters between calls of run_host(). A plan belongs to one layer and one thread. It is
 /// optional: without one, every call does that work again. The reference and the CUDA versions ignore it.
 ///
 /// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders.
@@ -45,7 +45,7 @@ class HostPlan {
   HostPlan(const Problem& problem, bool has_bias, bool relu);  ///< calls that use the plan must match these
   ~HostPlan();
 
-  /// Discards the re-laid filters. Call it whenever the filter changes.
+  /// Discards the reordered filters. Call it whenever the filter changes.
   void parameters_changed();
 
   struct State;

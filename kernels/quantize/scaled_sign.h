@@ -7,7 +7,7 @@
 //
 // A problem is one tensor: n contiguous coordinates, n in [1, Draws::kLongest].
 //
-// MESSAGE, in words of 32 bits, 1 + ceil(n / 32) of them:
+// MESSAGE, 1 + ceil(n / 32) words of 32 bits:
 //   word 0                    the bits of the scale, a float >= 0, or kNoScale (bits.h)
 //   word 1 + i / 32           bit i % 32 is set iff p_i < 0; the bits after coordinate n - 1 are 0
 //

@@ -1,4 +1,4 @@
-// Tests data_quantization against a softmax regression reference in double, against central_sgd, and against byte counts by hand.
+// Tests data_quantization against a softmax regression reference in double, against central_sgd, and against hand-counted bytes.
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 

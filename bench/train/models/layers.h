@@ -85,7 +85,7 @@ std::unique_ptr<Layer<T>> construct_layer(const Backend& backend, const Architec
   return std::make_unique<Class<T>>(backend, architecture, node);
 }
 
-/// What Architecture::add_node() takes to instantiate a layer class.
+/// The factory that Architecture::add_node() uses to instantiate a layer class.
 template <template <class> class Class>
 inline constexpr LayerFactory kFactory{construct_layer<Class, float>, construct_layer<Class, double>};
 

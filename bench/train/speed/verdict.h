@@ -14,7 +14,7 @@ namespace skewbench::train {
 Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw);
 Verdict check_gradient(Context<float>& ctx, Settings settings);  ///< the same for the rank's first worker
 
-/// Whether every loss so far and every parameter of this rank's workers is finite. On the host.
+/// Whether every loss so far and every parameter of this rank's workers is finite. Host only.
 bool is_finite(Context<float>& ctx);
 
 /// ">= 60 %" -> ">= 60 %: reached" or ">= 60 %: MISSED".

@@ -20,7 +20,7 @@ class NetworkTask : public Task<float> {
   void call_between_layers(std::function<void()> action) override { network_.between_layers = std::move(action); }
   void initial_parameters(uint64_t seed, float* parameters) const override { network_.initial_parameters(seed, parameters); }
 
-  /// Refuses a batch without samples or labels, and a label that is no class of the network.
+  /// Throws if the batch has no samples or labels, or if a label is out of range.
   double loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) override;
   void enqueue_gradient(const float* parameters, const Batch& batch, float* gradient, double& loss) override;
   void settle() override { network_.settle(); }

@@ -15,7 +15,7 @@
 
 namespace skewbench::train {
 
-/// The functions of all workers, n of them in d dimensions.
+/// The objectives of all n workers, in d dimensions.
 struct QuadraticsData {
   int64_t workers = 0, dimension = 0;
   std::vector<double> a;                                          ///< [n, d, d], row-major
