@@ -13,7 +13,7 @@ unexport PYTHONSAFEPATH PYTHONPATH
 comma := ,
 quote  = '$(subst ','\'',$(1))'
 is_on  = $(filter-out 0 n N no No NO false False FALSE off Off OFF,$(1))
-# Paths may hold blanks, which $(abspath) would split. Some shells leave the ~ of NAME=~/folder to us.
+# Paths may contain spaces, which $(abspath) would split. Some shells do not expand the ~ in NAME=~/folder.
 absolute = $(if $(filter ~%,$(firstword $(1))),$(patsubst ~%,$(HOME)%,$(1)),$(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1))
 $(foreach switch,SANITIZE DRY_RUN CHECK AGAIN V,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 override DEPS := $(call absolute,$(DEPS))
@@ -45,7 +45,7 @@ PARALLEL_MAKE = $(MAKE) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)
 LOCAL_MAKE = $(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=)
 
-# A prefix for commands during which every campaign on this machine pauses.
+# Command prefix that pauses every campaign on this machine while the command runs.
 PAUSING = python3 -Bm jobs.idle
 
 RUN_TESTS = $(PYTHON) -m jobs.run_tests --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
@@ -59,14 +59,14 @@ run: driver ## set up, build, train a first sweep, print its table
 	$(PYTHON) -m jobs.sweep run jobs/sweeps/first.toml --build $(BUILD) $(SET_DATA); code=$$?; \
 	$(PYTHON) -m analysis.report --sweep jobs/sweeps/first.toml && exit $$code
 
-test: setup ## set up, build, run all tests; ONLY=REGEX chooses some
+test: setup ## set up, build, run all tests; ONLY=REGEX filters them
 	+$(call build_tests)
 	$(PAUSING) $(RUN_TESTS)
 
-test-slurm: ## sweeps and the queue through a real Slurm; needs root
+test-slurm: ## test sweeps and the campaign under real Slurm; needs root
 	+$(MAKE) --no-print-directory test ONLY=jobs/slurm_cluster_test
 
-# The test of two MPI libraries wants a driver with the other one, where that is installed. It runs no CUDA kernels.
+# The cross-MPI test needs a driver built with the other MPI library, if installed. It runs no CUDA kernels.
 OTHER_MPICXX = mpicxx.$(if $(findstring mpich,$(MPICXX)),openmpi,mpich)
 OTHER_BUILD  = $(BUILD)-other-mpi
 other_driver = $(if $(shell command -v $(OTHER_MPICXX)),$(PARALLEL_MAKE) NVCC= BUILD=$(OTHER_BUILD) MPICXX=$(OTHER_MPICXX) $(OTHER_BUILD)/bin/train)
@@ -76,7 +76,7 @@ test-full: setup ## all tests, including the long matrices
 	$(PAUSING) $(RUN_TESTS) --full
 
 ## Build and install
-# $(call set_up,PARTS): the recipe that installs what is missing. The target can do without PARTS.
+# $(call set_up,PARTS): the recipe that installs what is missing. PARTS are optional for this target.
 set_up = DEPS=$(call quote,$(DEPS)) DATA=$(call quote,$(DATA)) MPICXX='$(MPICXX)' CXX='$(CXX)' NVCC='$(NVCC)' OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) jobs/setup/install.sh $(BUILD)
 
@@ -111,7 +111,7 @@ uninstall: ## remove it from PREFIX; both take DESTDIR
 
 ## Train; SWEEP=jobs/sweeps/NAME.toml
 .PHONY: data
-data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH takes your copy
+data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH uses your copy
 	$(PYTHON) partitions/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)' --into=$(call quote,$(call absolute,$(DATA)))
 
 .PHONY: sweep status slurm tune report compare table
@@ -164,13 +164,13 @@ compare: venv ## the same for RUNS="a.h5 b.h5 folder", into OUT=DIR
 tables: venv ## list the published tables and what each costs
 	$(PYTHON) -m analysis.papers
 
-table: venv ## published and own values of TABLE=NAME
+table: venv ## published values of TABLE=NAME next to ours
 	$(if $(TABLE),,$(error make table needs TABLE=NAME, a file of analysis/tables/))
 	$(present_driver)
 	$(PYTHON) -m analysis.table --table $(TABLE)
 
 .PHONY: compare-comm
-compare-comm: venv ## two results of comm_bench: A=FILE.h5 B=FILE.h5
+compare-comm: venv ## compare comm_bench results: A=FILE.h5 B=FILE.h5
 	$(if $(and $(A),$(B)),,$(error make compare-comm needs A=FILE.h5 and B=FILE.h5))
 	$(PYTHON) -m analysis.compare_comm $(call quote,$(A)) $(call quote,$(B))
 
@@ -180,7 +180,7 @@ bench-train: build ## speed of whole steps, memory, start-up
 	$(PAUSING) $(PYTHON) -m jobs.bench_train --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
-bench-pytorch: driver ## steps beside PyTorch, which it downloads; MODEL=lenet5
+bench-pytorch: driver ## compare speed with PyTorch (downloads it); MODEL=lenet5
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
 	$(PAUSING) $(PYTHON) -m jobs.bench_pytorch --build $(BUILD) $(MODEL)
 

@@ -1,6 +1,6 @@
-"""Finished runs as lines of results/campaign/runs.csv, and the way back from a line to a Run. columns.md there explains the columns.
+"""Converts finished runs to and from lines of results/campaign/runs.csv. results/campaign/columns.md explains the columns.
 
-A line is a dict of texts. A case may have several lines, from a repeat or another revision. The first one counts in tables.
+A line is a dict of strings. A case may have several lines, from a repeat or another revision. Tables use the first.
 """
 
 import csv
@@ -67,7 +67,7 @@ def _digest(run):
 
 
 def same_digits(one, other):
-    """Returns whether the runs of two lines computed the same numbers, those that a line leaves out included."""
+    """Returns whether the runs of two lines computed the same numbers, including those that a line omits."""
     return all(one[column] == other[column] for column in ("verdict", "digest", *CURVES, "recorded"))
 
 
@@ -120,7 +120,7 @@ def _rename(options, pair):
 
 
 def renamed(options):
-    """Returns the options of an earlier revision with their present names."""
+    """Returns the options of an earlier revision with their current names."""
     return functools.reduce(_rename, _renames(), options)
 
 
@@ -136,12 +136,12 @@ def present_names(train, configs):
 
 
 def spellings(options):
-    """Returns present options as they are, and as they were written before each renaming."""
+    """Returns current options as they are, and as they were written before each renaming."""
     return itertools.accumulate((pair[::-1] for pair in reversed(_renames())), _rename, initial=options)
 
 
 class LineRun(results_file.Run):
-    """A Run that knows the mean, the worst and the best of its workers instead of each. All that a line leaves out is NaN."""
+    """A Run with only the mean, worst and best worker instead of per-worker values. Values that a line omits are NaN."""
 
     extremes = None  # [E, 2]: the accuracies of the worst and the best worker
 
@@ -197,14 +197,14 @@ def cases(path=PATH, train=None):
 
 
 def merge(own, lines):
-    """Returns the cases `own` with `lines`, a part of cases(). A line replaces a case that is unfinished or OUTDATED."""
+    """Merges `lines`, a subset of cases(), into the cases `own`. A line replaces a case that is unfinished or OUTDATED."""
     names = {case.name for case in own}
     return [*(line for name, line in lines.items() if name not in names),
             *(case if case.finished and not case.outdated else lines.get(case.name, case) for case in own)]
 
 
 def notes(shown):
-    """Returns a note on the origin of those cases that are lines, or no note."""
+    """Returns a note on the origin of the cases that come from campaign lines, if there are any."""
     runs = {case.name: case.run for case in shown if isinstance(case.run, LineRun)}.values()
     revisions = ", ".join(sorted({run.environment.get("git_revision", "unknown")[:7] for run in runs}))
     return [f"runs from results/campaign/runs.csv: {len(runs)}, of revision {revisions}"] if runs else []

@@ -1,4 +1,4 @@
-"""A run survives as a line, and lines alone fill tables and reports."""
+"""Tests the round trip between runs and CSV lines, and tables and reports built from lines alone."""
 
 import concurrent.futures
 

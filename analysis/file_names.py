@@ -1,4 +1,4 @@
-"""Names of a case's files, such as ring-d_psgd-label100-3f2a1c9e.h5: words for people, and digits by which the case is found.
+"""Names of a case's files, such as ring-d_psgd-label100-3f2a1c9e.h5: readable words, then hex digits that identify the case.
 
 The words are the values that the sweep varies, so they change when it gains an axis. The digits never change.
 `train --out FOLDER/` computes the same digits (bench/train/settings/case_string.cc).
@@ -8,7 +8,7 @@ import hashlib
 import re
 import zlib
 
-LONGEST_WORD, LONGEST_WORDS = 24, 64  # with digits and any suffix, a name stays below the 143 characters of an encrypted home
+LONGEST_WORD, LONGEST_WORDS = 24, 64  # with digits and any suffix, a name stays below the 143-character limit of eCryptfs
 FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", "ranks", "nodes", "mpi")
 STANDARD = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
 PREFIXES = {**dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), ""), "workers": "n"}  # other values follow their option's name
@@ -16,7 +16,7 @@ FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|(?:running|interrupted-\d
 
 
 def digits(name):
-    """Returns the CRC-32 of a run's full name: the case string, and its variant after a blank."""
+    """Returns the CRC-32 of a run's full name: the case string, and its variant after a space."""
     return f"{zlib.crc32(name.encode(errors='surrogateescape')):08x}"
 
 

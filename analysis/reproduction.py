@@ -23,7 +23,7 @@ def replaced(table, case):
 
 
 def fits(table, cell, case):
-    """Returns whether a case matches `cell.ours`, ignored from replaced options. Quadratics match step counts and nothing else."""
+    """Returns whether a case matches `cell.ours`, apart from replaced options. Quadratics match step counts and nothing else."""
     is_quadratics = not math.isnan(float(case.run.model.get("lowest_loss", "nan")))
     return is_quadratics == cell.metric.startswith(STEPS) and all(
         key in replaced(table, case) or any(same(case.options.get(key), value) for value in allowed)

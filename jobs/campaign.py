@@ -1,4 +1,4 @@
-"""Works off the queue of jobs/campaign.toml on idle cores or through Slurm (make campaign). See results/campaign/README.md."""
+"""Runs the queue in jobs/campaign.toml on idle cores or through Slurm (make campaign). See results/campaign/README.md."""
 
 import argparse
 import collections
@@ -80,7 +80,7 @@ class QueueTuner(tune.Tuner):
 
     def run(self, case, label):
         self.trials.append(trial := self._trial(case))
-        if self.campaign.cluster and not trial.result.exists():  # the neighbouring rates save rounds of submitting
+        if self.campaign.cluster and not trial.result.exists():  # also submit neighbouring rates, to save rounds
             rates = [tune.rate_at(self.file.rates, place) for place in range(-5 * tune.FARTHEST, 5 * tune.FARTHEST)]
             place = rates.index(case.options["lr"])
             nearby = self.file.cases((case.options, {"lr": rate}) for rate in rates[place - 4 : place + 4])
@@ -98,7 +98,7 @@ class QueueTuner(tune.Tuner):
 
 
 class Campaign:
-    """Starts the missing runs in the order of the queue. `train` is the present driver, which only names the cases."""
+    """Starts the missing runs in the order of the queue. `train` is the current driver, which only names the cases."""
 
     def __init__(self, options, train, control):
         self.control, self.queue, lines = control, campaign_queue.load(), campaign_lines.read()
@@ -107,7 +107,7 @@ class Campaign:
         self.programs = Programs(lines, train, options.build, control)
         self.checked = self.programs.head if options.check else None
         if options.check and (not self.checked or git("status", "--porcelain", "--", *SOURCES)):
-            raise sweep_file.SweepError("CHECK=1 builds today's sources from git; commit them first")
+            raise sweep_file.SweepError("CHECK=1 builds the current sources from git; commit them first")
         self.cores, self.running = launch.cores(), {}  # {task: its cores}
         self.seen, self.too_long, self.skipped, self.for_slurm = set(), set(), set(), []
         self.in_slurm = {stem for folder in RESULTS.glob("*") for stem in case_state.slurm_queue(folder) or ()}
@@ -129,7 +129,7 @@ class Campaign:
                     self.control.fail(f"item {table['item']}, {table['sweep']}: {error}")
 
     def has_data(self, item, options):
-        """Returns whether the data set of these options is on this machine, and says once for each item how to get it."""
+        """Returns whether the data set of these options is on this machine, and if not, prints how to get it once per item."""
         advice = missing_data(self.programs.train, options.get("dataset", False), options.get("data", False))
         if advice and item not in self.skipped:
             self.skipped.add(item)
@@ -140,7 +140,7 @@ class Campaign:
         return self.ledger.estimate(case.config) > 3600 * self.queue["long-hours"]
 
     def fits(self, case, cores):
-        """Returns whether a whole run fits into the time that is left. A run without an estimate does."""
+        """Returns whether a whole run fits into the time that is left. A run without an estimate always fits."""
         workers = int(case.config["workers"])
         share = math.ceil(workers / cores) / workers / max(1, cores // workers)  # of the busiest core
         fits = not time.monotonic() + share * self.ledger.estimate(case.config) > self.control.deadline
@@ -170,7 +170,7 @@ class Campaign:
         self.control.say(campaign_report.status_line(verdict, case.config, sweep.duration(float(line["core_seconds"]))))
 
     def wait(self, cores):
-        """Waits until so many cores are free."""
+        """Waits until the requested cores are free."""
         while sum(self.running.values()) + cores > self.cores:
             for task in futures.wait(self.running, 1, futures.FIRST_COMPLETED).done:
                 del self.running[task]
@@ -179,12 +179,12 @@ class Campaign:
                 self.control.report_pause()
 
     def start(self, cores, name, function, *arguments):
-        """Calls a function in a thread once so many cores are free."""
+        """Calls a function in a thread once the requested cores are free."""
         self.wait(cores)
         self.running[self.pool.submit(self.control.task(name)(function), *arguments)] = cores
 
     def start_run(self, part, case, revision):
-        """Starts one missing run, or notes it for Slurm."""
+        """Starts one missing run, or sets it aside for Slurm."""
         done = len(self.ledger.of(case.text, revision))
         if revision not in self.ledger.missing(case.text, self.checked) or (case.text, revision, done) in self.seen:
             return
@@ -240,7 +240,7 @@ class Campaign:
             self.control.say(f"runs that did not fit into the time left: {len(self.too_long)}")
 
     def submit(self):
-        """Hands the noted runs to Slurm. A long run gets the ranks of the cluster file, the others the fewest that fill a node."""
+        """Submits pending runs to Slurm. A long run gets the ranks of the cluster file, the others the fewest that fill a node."""
         groups = collections.defaultdict(dict)
         for run, is_long in self.for_slurm:
             groups[run.folder, is_long][run.case.stem] = run.case
@@ -288,7 +288,7 @@ def main(arguments):
     parser.add_argument("--hours", type=float, default=math.inf, help="stop after this time [no limit]")
     parser.add_argument("--items", default="", help="run only these items, as in 1,2 [all]")
     parser.add_argument("--cluster", help="submit to Slurm with this cluster file, and collect finished jobs")
-    parser.add_argument("--check", action="store_true", help="run the drawn lines with today's sources and compare")
+    parser.add_argument("--check", action="store_true", help="rerun the sampled cases at HEAD and compare")
     parser.add_argument("--dry-run", action="store_true", help="show what is done and missing, and run nothing")
     parser.add_argument("--priority", choices=("lowest", "normal"), default="lowest", help="scheduling priority [lowest]")
     parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="override an option of all sweeps")

@@ -1,4 +1,4 @@
-"""A temporary git repository for tests of the campaign. Its Makefile hands out a script that starts the driver under test."""
+"""A temporary git repository for tests of the campaign. Its Makefile produces a script that starts the driver under test."""
 
 import os
 import shutil
@@ -17,7 +17,7 @@ SWEEP = 'name = "{}"\nreason = "test"\n[defaults]\ndataset = "quadratics"\nworke
 
 
 class InARepository(unittest.TestCase):
-    """`root` is the present clone. Its campaigns have a pause lock of their own, and normal priority."""
+    """`root` is the current clone. Its campaigns have a pause lock of their own, and normal priority."""
 
     def setUp(self):
         self.folder = Path(tempfile.mkdtemp(prefix="campaign ")).resolve()
@@ -64,7 +64,7 @@ class InARepository(unittest.TestCase):
         self.root = other
 
     def queue(self, *grids, one_in=10**9, part=""):
-        """Writes a queue with an item for each text of a [[grid]]."""
+        """Writes a queue with one item per [[grid]] string."""
         text = f"repeat-one-in = {one_in}\nlong-hours = 3\ncheckpoint-minutes = 0.005\n"
         for item, options in enumerate(grids, 1):
             self.write(f"jobs/{item}.toml", SWEEP.format(item, options))
@@ -72,7 +72,7 @@ class InARepository(unittest.TestCase):
         self.write("jobs/campaign.toml", text)
 
     def start(self, *options, cores=2):
-        """Builds the clone's driver and starts a campaign on at most so many cores."""
+        """Builds the clone's driver and starts a campaign on at most the given number of cores."""
         subprocess.run(["install", "-D", "bench/train.sh", "build/bin/train"], cwd=self.root, check=True)
         process = subprocess.Popen([sys.executable, "jobs/campaign.py", "--priority=normal", *options], cwd=self.root, text=True,
                                    env=self.environment | {"SLURM_JOB_CPUS_PER_NODE": str(cores)}, stdout=subprocess.PIPE,
@@ -82,14 +82,14 @@ class InARepository(unittest.TestCase):
         return process
 
     def finish(self, process, code=0):
-        """Waits for a campaign, checks its exit code and returns its output with single blanks."""
+        """Waits for a campaign, checks its exit code and returns its output with whitespace collapsed."""
         output = process.communicate(timeout=240)[0]
         self.assertEqual(process.returncode, code, output)
         self.assertNotIn("Traceback", output)
         return " ".join(output.split())
 
     def campaign(self, *options, code=0, cores=2):
-        """Runs a campaign to its end."""
+        """Runs a campaign to completion."""
         return self.finish(self.start(*options, cores=cores), code)
 
     def lines(self, column=None):

@@ -28,7 +28,7 @@ def git(*words, folder=sweep_file.ROOT):
 
 
 class Programs:
-    """The revisions in order of preference: those of `lines`, those with unfinished runs, then HEAD. `train` is the present driver."""
+    """The revisions in order of preference: those of `lines`, those with unfinished runs, then HEAD. `train` is the current driver."""
 
     def __init__(self, lines, train, build, control):
         self.train, self.folder, self.control = train, build / "campaign", control
@@ -38,7 +38,7 @@ class Programs:
         names = [path.parent.name for path in sorted(CHECKPOINTS.glob("*/*.checkpoint"))]
         names += [path.parent.name for path in begun if git("merge-base", "--is-ancestor", path.parent.name, "HEAD") is not None]
         known = list(dict.fromkeys([*(line["revision"] for line in lines), *(self._resolve(name) or name for name in names)]))
-        # A commit of results or documents is no new program.
+        # A commit that changes only results or documentation does not count as a new program.
         self.head = head and next((one for one in known if self._resolve(one) and git("diff", one, head, "--", *SOURCES) == ""), head)
         self.revisions = list(dict.fromkeys([*known, self.head]))
 
@@ -82,7 +82,7 @@ class Programs:
             raise NoProgram(f"revision {tree.name} does not build; see {sweep_file.relative(log)}")
 
     def pin(self, case, only=None):
-        """Returns the first revision that accepts a case, and the sweep_file.Case in that revision's words. `only` names the one to try.
+        """Returns the first revision that accepts a case, and the sweep_file.Case with its option names. `only` forces one revision.
 
         Raises sweep_file.SweepError if there is none.
         """

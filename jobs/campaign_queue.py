@@ -57,7 +57,7 @@ class Part:
 
 
 class Ledger:
-    """The lines of the CSV, by the case string that the present driver `train` gives them."""
+    """The lines of the CSV, by the case string that the current driver `train` gives them."""
 
     def __init__(self, lines, train, repeat_one_in):
         self.repeat_one_in, self.costs = repeat_one_in, sweep_file.read_toml(papers.COSTS)
@@ -70,7 +70,7 @@ class Ledger:
             self.add(name, config, line)
 
     def add(self, name, config, line):
-        """Takes note of a line."""
+        """Records a line."""
         if name not in self.lines and line["revision"] not in self.main_revisions:
             self.main_revisions.append(line["revision"])
         self.lines[name] = [*self.of(name), line]
@@ -82,18 +82,18 @@ class Ledger:
         return [line for line in self.lines.get(name, []) if revision in (None, line["revision"])]
 
     def is_drawn(self, name):
-        """Returns whether a case runs twice. The first line's spelling decides, so renaming an option does not change the draw."""
+        """Returns whether a case runs twice. The first line's spelling decides, so renaming an option does not change the sample."""
         text = self.lines[name][0]["case"] if name in self.lines else name
         return int(hashlib.sha256(text.encode()).hexdigest(), 16) % self.repeat_one_in == 0
 
     def repeats(self, name):
-        """Returns whether the digits agree, for each pair of lines from one program. Unequal lines of two platforms are no pair."""
+        """Returns whether each pair of lines from one program agrees exactly. Mismatches between different platforms are ignored."""
         pairs = [pair for pair in itertools.combinations(self.of(name), 2) if pair[0]["revision"] == pair[1]["revision"]]
         return [same for one, other in pairs
                 if (same := campaign_lines.same_digits(one, other)) or all(one[key] == other[key] for key in PLATFORM)]
 
     def missing(self, name, checked=None):
-        """Returns the revisions on which a case must run next; None stands for any. `checked` is the revision of a CHECK=1."""
+        """Returns the revisions on which a case must run next; None means any. `checked` is the revision that CHECK=1 tests."""
         lines = self.of(name)
         if not lines or not self.is_drawn(name):
             return [] if lines or checked else [None]
@@ -120,7 +120,7 @@ class Ledger:
         _, operations, seconds = papers.work([config], self.costs)
         if math.isnan(operations) or not math.isnan(seconds):
             return seconds
-        # Small networks reach far fewer operations a second, so take the slower of the two measured networks closest in size.
+        # Small networks reach far lower FLOP rates, so take the slower of the two measured networks closest in size.
         flops, speeds, per_sample = self.costs["flops"], self.costs["per_core"], operations / self._size(config)
         closest = sorted(speeds.keys() & flops.keys(), key=lambda network: abs(math.log(flops[network] / per_sample)))[:2]
         return operations / min(flops[network] * speeds[network] for network in closest)

@@ -62,7 +62,7 @@ def _numbers(runs):
 
 
 def compare(pairs):
-    """Yields (passed, sentence) for each metric of the (earlier, later) lines. The 95 % interval of the mean difference must hold 0."""
+    """Yields (passed, sentence) for each metric of the (earlier, later) lines. The 95 % interval of the mean difference must contain 0."""
     groups = collections.defaultdict(list)
     for pair in pairs:
         metric, before, after = _numbers(list(map(campaign_lines.run_of, pair)))
@@ -75,7 +75,7 @@ def compare(pairs):
 
 
 def show(campaign):
-    """Prints the summary. Different digits count as a failure, and so does a CHECK=1 that is incomplete or finds a difference."""
+    """Prints the summary. A mismatched repeat counts as a failure, and so does a CHECK=1 that is incomplete or finds a difference."""
     ledger, control, checked = campaign.ledger, campaign.control, campaign.checked
     control.display.keep(layout.as_text(progress(campaign)).rstrip())
     repeated = {name: all(same) for name in ledger.lines if (same := ledger.repeats(name))}
@@ -86,12 +86,12 @@ def show(campaign):
     drawn = {case.text for part in campaign.parts for case in part.cases if ledger.of(case.text) and ledger.is_drawn(case.text)}
     for revision in [checked] if checked else ledger.main_revisions[1:]:
         lines = [(ledger.of(name)[0], ledger.of(name, revision)) for name in sorted(drawn)]
-        # In a check, the repeat stands in for a line that today's sources made themselves.
+        # If the checked revision produced the original line, compare that line with its repeat.
         pairs = [(first, later[-1]) for first, later in lines if later and (first not in later or (checked and len(later) > 1))]
         for passed, sentence in compare(pairs):
             (control.fail if checked and not passed else control.say)(f"revision {revision[:SHORT]}: {sentence}")
         if checked and len(pairs) < max(1, len(drawn)):
-            control.fail(f"the check is incomplete: {len(pairs)} of {len(drawn)} drawn lines have run with today's sources")
+            control.fail(f"the check is incomplete: {len(pairs)} of {len(drawn)} sampled cases have run with the current sources")
     if control.must_stop():
         control.say("stopped; the same command continues")
     paths = dict.fromkeys([campaign_lines.PATH.parent, *(part.file.tuned_path for part in campaign.parts)])

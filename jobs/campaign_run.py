@@ -1,4 +1,4 @@
-"""One run of the campaign on this machine: its files, its cost, and the checkpoint that travels through git."""
+"""One run of the campaign on this machine: its files, its cost, and the checkpoint that is shared through git."""
 
 import contextlib
 import functools
@@ -23,13 +23,13 @@ _reading = threading.Lock()  # read_run() forks
 def single_rank_environment():
     """Yields the environment for a rank without a launcher, whose start would take longer than a run on quadratics."""
     environment = {name: value for name, value in launch.environment().items() if not name.startswith(("SLURM", "PMI"))}
-    with tempfile.TemporaryDirectory(dir=launch.process_folder("/dev/shm")) as folder:  # such ranks would all use one name there
+    with tempfile.TemporaryDirectory(dir=launch.process_folder("/dev/shm")) as folder:  # avoids name clashes between such ranks
         yield environment | dict.fromkeys(launch.PLACES, folder) | {"OMPI_MCA_ess_singleton_isolated": "1"}
 
 
 @functools.lru_cache(maxsize=None)
 def missing_data(train, dataset, data):
-    """Returns how to get a data set that the driver cannot find, or None. The impossible hold-out ends the driver after its search."""
+    """Returns instructions for getting a missing dataset, or None. An impossible hold-out stops the driver right after the lookup."""
     options = {"dataset": dataset, "data": data, "holdout": 2**31 - 1, "out": f"{launch.process_folder()}/"}
     with single_rank_environment() as environment:
         said = subprocess.run([train, *sweep_file.arguments(options)], env=environment, capture_output=True, errors="replace").stderr
@@ -47,7 +47,7 @@ def _step(checkpoint):
 
 
 class CampaignRun:
-    """A pinned sweep_file.Case on its revision. `prefix` tells it from other runs of the case."""
+    """A pinned sweep_file.Case on its revision. `prefix` distinguishes it from other runs of the case."""
 
     def __init__(self, revision, case, prefix):
         self.revision, self.case = revision, case
@@ -81,7 +81,7 @@ class CampaignRun:
     def execute(self, cores, is_long, checkpoint_minutes, control):
         """Runs to the end. Raises tune.Interrupted after a stop, and sweep_file.SweepError after a failure."""
         ranks = min(cores, int(self.case.config["workers"]))
-        # Without --patience 0, ranks would take a long pause for a hang.
+        # Without --patience 0, ranks would mistake a long pause for a hang.
         options = {"patience": 0, "checkpoint-every": checkpoint_minutes, "threads": cores // ranks}
         command = self.case.program(self.folder) + sweep_file.arguments(options)
         if ranks > 1:

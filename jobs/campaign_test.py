@@ -16,7 +16,7 @@ from jobs import campaign_programs, campaign_queue, campaign_report, campaign_ru
 from jobs.campaign_fixture import TRAIN, InARepository
 
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
-OTHER_RATE = '[[ $* = *--out* ]] && set -- --lr 0.1 "$@"'  # a program that computes other numbers
+OTHER_RATE = '[[ $* = *--out* ]] && set -- --lr 0.1 "$@"'  # a program that computes different results
 
 
 class Queue(InARepository):

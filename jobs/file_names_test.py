@@ -1,4 +1,4 @@
-"""Result files have short names and are found by their digits, by sweeps and by the driver alike."""
+"""Tests that result files have short names, and that sweeps and the driver both find them by checksum."""
 
 import os
 import subprocess

@@ -55,7 +55,7 @@ def _lower(pid):
             try:
                 group.write_text("19")
                 return
-            except BlockingIOError:  # users other than root get one change in 0.1 s
+            except BlockingIOError:  # non-root users are limited to one change per 0.1 s
                 time.sleep(0.02)
 
 
@@ -89,7 +89,7 @@ class Process:
         return ticks / os.sysconf("SC_CLK_TCK")
 
     def watch(self, must_stop, every_second=lambda: None):
-        """Follows the pauses until the command ends or must_stop() is true. Does not reap the process."""
+        """Pauses and resumes the command as needed until it ends or must_stop() is true. Does not reap the process."""
         begin = due = time.monotonic()
         self._pause(True)  # until its priority is set
         while not must_stop() and not os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
@@ -105,7 +105,7 @@ class Process:
 
 
 if __name__ == "__main__":
-    with contextlib.suppress(OSError):  # the folder exists, or this machine cannot have it
+    with contextlib.suppress(OSError):  # the folder exists, or cannot be created
         LOCK.mkdir()
         LOCK.chmod(0o755)
     with contextlib.suppress(OSError):

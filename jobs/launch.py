@@ -186,7 +186,7 @@ def _guard():
 def temporary_base(*preferred):
     """The first folder of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises LaunchError if all are full.
 
-    Open MPI maps up to 16 MiB per rank there and hangs when they do not fit. Its sockets need a short path without blanks or commas.
+    Open MPI maps up to 16 MiB per rank there and hangs when they do not fit. Its sockets need a short path without spaces or commas.
     """
     bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
     free = {base: min(shutil.disk_usage(base).free, 1 << 30) for base in bases
@@ -235,7 +235,7 @@ def environment():
     if os.geteuid() == 0:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
     values.update(os.environ, SKEWBENCH_OWNER=_guard()[0])
-    values.pop("SLURM_STEP_NUM_TASKS", None)  # in the shell of `srun -n 4 --pty`, a single rank would take itself for one of four
+    values.pop("SLURM_STEP_NUM_TASKS", None)  # in the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four
     return values
 
 
@@ -300,7 +300,7 @@ def send_signal(number, targets):
 
 
 def suspend(process):
-    """Stops `process`, all it started and this process until this one is continued. Ctrl-Z does not reach another session."""
+    """Suspends `process`, its descendants and this process until SIGCONT. Ctrl-Z does not reach other sessions."""
     members = session_members(process.pid)
     send_signal(signal.SIGSTOP, [*members, os.getpid()])
     send_signal(signal.SIGCONT, members)

@@ -1,9 +1,9 @@
-"""Turns a sweep file into Slurm job arrays. Each job runs as many cases side by side as a node takes (jobs/clusters/).
+"""Turns a sweep file into Slurm job arrays. Each job runs as many cases in parallel as fit on a node (jobs/clusters/).
 
     build/venv/bin/python jobs/slurm.py SWEEP.toml CLUSTER.toml [--build build] [--dry-run]
 
-The N-th submission of a sweep is results/runs/NAME/slurm/N.sh, beside N.txt with the command line of each of its cases. Both work by
-hand, too. Cases with a result, running ones and queued ones are left out, so the same command continues a sweep. --dry-run prints the
+The N-th submission of a sweep is results/runs/NAME/slurm/N.sh, and N.txt has one command line per case. Both can also be used by
+hand. Finished, running and queued cases are skipped, so the same command resumes a sweep. --dry-run prints the
 script instead of submitting it.
 """
 
@@ -31,7 +31,7 @@ OPTIONS = {"partition": "", "account": "", "nodes": 1, "ranks-per-node": 1, "thr
            "modules": [], "time": "", "launcher": "mpirun", "at-once": 0, "march": "", "sbatch": [], "cases-per-node": 0,
            "gb-per-case": 0, "gb-per-node": 0}
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
-LONGEST_ARRAY = 1000  # Slurm takes no higher number of a task, unless its administrator has raised MaxArraySize
+LONGEST_ARRAY = 1000  # Slurm's highest task index, unless the administrator has raised MaxArraySize
 # Variables of an enclosing allocation or of the shell that would override the job's own in srun and mpirun, or make sbatch block.
 NOT_INHERITED = re.compile(r"SRUN_|SLURM_(?!CONF|CLUSTERS$|JWT$|MPI_TYPE$|PMIX_)|SBATCH_WAIT$")
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
@@ -90,7 +90,7 @@ def resources(cluster, nodes, ranks, per_job):
 
 
 def shape(case, cluster, ranks):
-    """(ranks, nodes, ranks on each node) of a case: what it states, else at most `ranks`, on no more nodes than they fill."""
+    """Returns (ranks, nodes, ranks per node): the case's own settings, or else at most `ranks` ranks on the fewest nodes."""
     full = cluster["ranks-per-node"]
     ranks = case.ranks or min(ranks or (case.nodes or cluster["nodes"]) * full, int(case.config["workers"]))
     nodes = case.nodes or math.ceil(ranks / full)
@@ -125,10 +125,10 @@ def command(case, cluster, ranks, folder, shared):
     else:
         library = launch.mpi_library(case.train)
         if library and launcher == ["mpirun"] and not cluster["modules"]:  # the job inherits PATH, which may begin with another MPI
-            with contextlib.suppress(launch.LaunchError):  # only the nodes may have one
+            with contextlib.suppress(launch.LaunchError):  # it may be installed only on the compute nodes
                 launcher = launch.find_launcher(case.train).command
         launcher += ["-np", str(ranks), "--bind-to", binding]
-        if library == launch.OPENMPI:  # more ranks than cores run, and the result says so
+        if library == launch.OPENMPI:  # allow more ranks than cores; the result records it
             launcher[-1] += "" if binding == "none" else ":overload-allowed"
             launcher += [] if "--oversubscribe" in launcher else ["--oversubscribe"]
         launcher += ["--map-by", f"slot:PE={threads}"] if threads > 1 and binding == "core" else []
@@ -138,7 +138,7 @@ def command(case, cluster, ranks, folder, shared):
 
 
 def write(folder, text, lines):
-    """Writes N.sh and N.txt with the first N that is free or has the same content, as after --dry-run. N.sh."""
+    """Writes N.sh and N.txt for the first N that is unused or has the same content, as after --dry-run. Returns the path of N.sh."""
     folder.mkdir(parents=True, exist_ok=True)
     for number in itertools.count(1):
         script, cases = folder / f"{number}.sh", folder / f"{number}.txt"
@@ -176,7 +176,7 @@ def prepare(name, cases, cluster, folder, most_ranks):
 
 
 def submit(script, after):
-    """Hands a script to Slurm, to begin when the job `after` has ended. The job's number."""
+    """Submits a script to start after the job `after` has ended. Returns the job ID."""
     wait = [f"--dependency=afterany:{after}"] if after else []
     # SBATCH_ variables override a script's options, but not the command line.
     options = shlex.split("\n".join(re.findall(r"^#SBATCH (.*)", script.read_text(), re.MULTILINE)), comments=True)
@@ -224,8 +224,8 @@ def main(arguments):
     parser.add_argument("sweep", help="sweep file (TOML), see jobs/sweeps/")
     parser.add_argument("cluster", help="cluster file (TOML), see jobs/clusters/")
     parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="above the sweep file's options")
-    parser.add_argument("--results", default=str(sweep_file.WORK / "results/runs"), help="where sweeps go [results/runs]")
+    parser.add_argument("--set", action="append", default=[], metavar="OPTION=VALUE", help="override an option in every case")
+    parser.add_argument("--results", default=str(sweep_file.WORK / "results/runs"), help="output folder [results/runs]")
     parser.add_argument("--dry-run", action="store_true", help="print the scripts, submit nothing")
     options = parser.parse_args(arguments)
     try:

@@ -1,4 +1,4 @@
-"""Sweeps and the campaign's queue, with "bin/train", through a real Slurm on this host."""
+"""Tests sweeps and the campaign with "bin/train" under a real Slurm on this host."""
 
 import contextlib
 import os
@@ -35,7 +35,7 @@ epochs = 400
 [[grid]]
 seed = [1, 2, 3, 4, 5]
 """
-# Slurm looks every 30 s which jobs are near their end: with 10 s of warning instead of 120 a signal comes 20 to 50 s after the start.
+# Slurm checks time limits every 30 s. With 10 s of warning instead of 120, the signal arrives 20 to 50 s after the start.
 CLUSTER = """\
 nodes = 2
 ranks-per-node = 1
@@ -48,7 +48,7 @@ sbatch = ["--signal=B:USR1@10"]
 
 @needs_slurm
 class SlurmCluster(unittest.TestCase):
-    """Each case runs on two of four nodes. One job is killed, a node is drained, and one job meets its time limit."""
+    """Each case runs on two of four nodes. One job is killed, a node is drained, and one job hits its time limit."""
 
     def setUp(self):
         stack = contextlib.ExitStack()
@@ -59,7 +59,7 @@ class SlurmCluster(unittest.TestCase):
             (self.folder / name).write_text(text)
 
     def do(self, program, *arguments, results="slurm"):
-        """What a program of jobs/ prints."""
+        """Runs a program in jobs/ and returns its output."""
         done = subprocess.run([sys.executable, JOBS / program, *arguments, "--build", TRAIN.parent.parent, "--results",
                                self.folder / results],
                               env=self.cluster.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=100)
@@ -76,11 +76,11 @@ class SlurmCluster(unittest.TestCase):
         return "".join(path.read_text() for path in self.folder.glob(f"slurm/small/seed{seed}-*.log"))
 
     def starts(self, seed):
-        """The nodes where the job of a case began, in the order of its starts."""
+        """Returns the nodes on which a case's job started, in chronological order."""
         return re.findall(r"# \S+ start pid \d+ on (\w+)", self.log(seed))
 
     def ranks(self, seed):
-        """/proc/PID of the ranks of a case, whose task in the first array has the same number."""
+        """Returns /proc/PID for each rank of a case. The case number is its task index in the first array."""
         wanted, found = {f"SLURM_CONF={self.folder}/slurm.conf".encode(), f"SLURM_ARRAY_TASK_ID={seed}".encode()}, []
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):  # it ended meanwhile
@@ -93,13 +93,13 @@ class SlurmCluster(unittest.TestCase):
             os.kill(int(process.name), number)
 
     def hold(self, seed):
-        """Stops the ranks of a case that is under way. Whether it is."""
+        """Suspends the ranks of a case if it is running, and returns whether it was."""
         if under_way := "epoch 40.00 " in self.log(seed):
             self.signal(signal.SIGSTOP, seed)
         return under_way
 
     def is_warned(self, seed):
-        """Whether SIGUSR1 waits for a rank that is stopped."""
+        """Returns whether SIGUSR1 is pending for a suspended rank."""
         pending = [int(re.search(r"ShdPnd:\s*(\w+)", (process / "status").read_text())[1], 16) for process in self.ranks(seed)]
         return any(signals >> (signal.SIGUSR1 - 1) & 1 for signals in pending)
 
@@ -109,7 +109,7 @@ class SlurmCluster(unittest.TestCase):
 
     def test_every_case_ends_once_with_the_bits_of_a_local_run(self):
         self.submit()
-        self.cluster.wait("cases 1 and 2 under way", lambda: all([self.hold(1), self.hold(2)]))  # until all has happened to them
+        self.cluster.wait("cases 1 and 2 under way", lambda: all([self.hold(1), self.hold(2)]))  # until all faults are injected
         drained = self.starts(1)[0]
         self.cluster.ask("scontrol", "update", f"nodename={drained}", "state=drain", "reason=test")
         self.cluster.ask("scancel", "--signal=KILL", "--full", "1_2")
@@ -160,7 +160,7 @@ class SharedJob(FakeDriver):
 @needs_slurm
 class Campaign(InARepository):
     def test_the_queue_runs_side_by_side_once_and_with_the_digits_of_local_runs(self):
-        # In a job, every rank notes its processors and waits for the file "go".
+        # In a job, every rank records its CPUs and waits for the file "go".
         self.revise('[ -z "$SLURM_ARRAY_TASK_ID" ] || { taskset -p $$ >>masks; until [ -e go ]; do sleep 0.1; done; }')
         self.queue("seed = 1", "seed = 2")
         self.write("cluster.toml", 'time = "10:00"\nranks-per-node = 4\nsbatch = ["--exclusive"]\n')

@@ -1,11 +1,11 @@
 # The body of every job script. jobs/slurm.py puts the #SBATCH lines and these variables before it:
-#   cases        a file with the command of one case in each line
+#   cases        a file with one command line per case
 #   per_job      the number of cases that a job runs side by side
-#   ranks, gpus  of one case on one node
+#   ranks, gpus  per case and node
 # `sbatch N.sh` runs the cases as a job array. `bash N.sh [LINE...]` runs them here, one after the other.
 
 job=${SLURM_ARRAY_TASK_ID:+${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID}
-failed=${cases%/*}/$job.failed  # lines that this job has given up; analysis/case_state.py reads them
+failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; analysis/case_state.py reads them
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of analysis/case_state.py
 count=$(wc -l <"$cases") status=0 warned='' confine=''
 stopped=42  # exit code of a driver that has written a checkpoint on request
@@ -42,7 +42,7 @@ run_case() {
   mark "exit $code"
 }
 
-# Prints the hardware threads of each core that this shell may use, one core a line, ordered by NUMA node.
+# Prints the hardware threads of each core that this shell may use, one core per line, ordered by NUMA node.
 own_cores() {
   lscpu --parse=NODE,SOCKET,CORE,CPU | sort -t, -k1,1n -k2,2n -k3,3n -k4,4n | awk -F, -v list="$(taskset -cp $$ | sed 's/.* //')" '
     BEGIN { for (i = split(list, ranges); i; i--) { n = split(ranges[i], ends, "-"); for (c = +ends[1]; c <= ends[n]; c++) own[c] } }
@@ -68,7 +68,7 @@ run_side_by_side() {
     grep -qsx $line "$failed" && continue  # it may have been submitted again
     (
       forward_warning
-      mkdir "$scratch/$slot"  # Open MPI's launchers race for a common session folder
+      mkdir "$scratch/$slot"  # Open MPI's launchers race for a shared session folder
       export {OMPI_MCA_orte,PRTE_MCA_prte}_tmpdir_base="$scratch/$slot"
       ((width)) && confine="taskset -c $(commas "${cores[@]:slot * width:width}")"
       ((gpus)) && confine+=" env CUDA_VISIBLE_DEVICES=$(commas "${devices[@]:slot * gpus:gpus}")"

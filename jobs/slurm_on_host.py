@@ -1,10 +1,10 @@
-"""A whole Slurm on this host, for tests: munged, slurmctld and several slurmd with ports of their own, all they write in one folder.
+"""A Slurm cluster on this host, for tests: munged, slurmctld and several slurmd on separate ports, all writing to one folder.
 
     with Cluster(folder) as cluster:
         subprocess.run(["sbatch", script], env=cluster.environment)
 
-Daemons and jobs are in a namespace of processes that ends with the `with`, or with the process that opened it, however that ends: nothing
-is left, and nothing else on this host can be hit. proctrack/linuxproc tells what belongs to a job by who started whom, and signals that.
+Daemons and jobs run in a PID namespace that ends when the `with` block exits or its process dies. No process is left behind, and no
+outside process can be signalled. proctrack/linuxproc finds the processes to signal for a job by their ancestry.
 """
 
 import os
@@ -19,8 +19,8 @@ PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where the daemons are
 DAEMONS = ("munged", "slurmctld", "slurmd")
 NAMESPACE = ("unshare", "--fork", "--pid", "--mount-proc")
 
-# cred_expire: so long a job waits that goes back into the queue. OverTimeLimit: minutes that it may go on, since the host may be
-# busy. No plugin that needs cgroups, a data base or PMIx.
+# cred_expire: how long a requeued job waits. OverTimeLimit: minutes that a job may exceed its limit, since the host may be
+# busy. No plugin that needs cgroups, a database or PMIx.
 CONFIGURATION = """\
 ClusterName=skewbench
 SlurmctldHost={host}(127.0.0.1)
@@ -46,7 +46,7 @@ SchedulerParameters=sched_interval=1,sched_min_interval=100000,bf_interval=1,bat
 PartitionName=all Nodes=ALL Default=YES State=UP
 """
 
-# The shell is the first process of the namespace. When its input closes it ends, and with it, by the kernel, all others there.
+# The shell is PID 1 of the namespace. It exits when its input closes, and the kernel then kills all other processes there.
 START = """\
 munged --force --key-file=munge.key --socket="$PWD/munge.socket" --pid-file="$PWD/munge.pid" --log-file="$PWD/munge.log" \
 --seed-file="$PWD/munge.seed"
@@ -57,7 +57,7 @@ read -r
 
 
 def missing():
-    """Why there can be no Slurm here; empty if there can."""
+    """Returns why Slurm cannot run here, or an empty string if it can."""
     if os.geteuid() != 0:
         return "only root can start slurmd"
     if absent := [name for name in DAEMONS if not shutil.which(name, path=PATH)]:
@@ -79,7 +79,7 @@ class Cluster:
 
     def __init__(self, folder, nodes=4, cpus=2):
         self.folder, self.nodes = Path(folder), [f"n{number}" for number in range(1, nodes + 1)]
-        # Open MPI takes nodes for other hosts and would crash in the memory that they share; nor does it know that they share cores.
+        # Open MPI treats the nodes as separate hosts: it would crash in their shared memory, and does not know that they share cores.
         self.environment = {**os.environ, "PATH": PATH, "SLURM_CONF": str(self.folder / "slurm.conf"), "OMPI_MCA_btl": "self,tcp",
                             "OMPI_MCA_btl_tcp_if_include": "lo", "OMPI_MCA_mpi_yield_when_idle": "1", "OMPI_ALLOW_RUN_AS_ROOT": "1",
                             "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1"}
@@ -87,7 +87,7 @@ class Cluster:
         described = [f"NodeName={name} NodeHostname={host} NodeAddr=127.0.0.1 Port={port} CPUs={cpus}\n"
                      for name, port in zip(self.nodes, ports)]
         (self.folder / "slurm.conf").write_text("".join(described) + CONFIGURATION.format(host=host, port=port, folder=self.folder))
-        # Slurm 24 wants cgroups that nothing here uses, unless told; 22 does not know the word.
+        # Slurm 24 requires cgroups unless they are disabled; Slurm 22 does not recognise that setting.
         if int(re.search(r"\d+", self.ask("slurmd", "-V"))[0]) >= 24:
             (self.folder / "cgroup.conf").write_text("CgroupPlugin=disabled\n")
 
@@ -115,7 +115,7 @@ class Cluster:
         return subprocess.run(command, env=self.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60).stdout
 
     def wait(self, what, condition, seconds=60):
-        """Until `condition`() is true, which becomes the answer."""
+        """Polls condition() and returns its first true value."""
         deadline = time.monotonic() + seconds
         while not (answer := condition()):
             if time.monotonic() > deadline:

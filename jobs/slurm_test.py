@@ -1,4 +1,4 @@
-"""Job scripts: by hand against a fake driver, and what a cluster file may say."""
+"""Tests job scripts, run directly against a fake driver, and the validation of cluster files."""
 
 import os
 import re

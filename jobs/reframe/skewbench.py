@@ -35,7 +35,7 @@ class Benchmark(rfm.RunOnlyRegressionTest):
 
     @run_before("run")
     def choose_launcher(self):
-        """Without a scheduler, ranks start as those of jobs/train do."""
+        """Without a scheduler, launches ranks the same way as jobs/train."""
         if self.is_local():
             self.job.launcher = getlauncher("local")()
             self.executable = shlex.join(launch.find_launcher(self.program).start([self.program], self.num_tasks))

@@ -28,7 +28,7 @@ WARNINGS := -Wall -Wextra -Wshadow -Wno-array-bounds -Wno-psabi $(if $(call is_o
 hdf5_flags = $(shell DEPS=$(call quote,$(DEPS)) CXX='$(CXX)' jobs/setup/hdf5_flags.sh $(1))
 DEPS_LIB  := $(if $(DEPS),-L$(call quote,$(DEPS)/lib) -Wl$(comma)-rpath$(comma)$(call quote,$(DEPS)/lib))
 
-# Contraction is off: production code writes std::fma where it wants one, so a reference can equal it to the bit.
+# Contraction is off: production code writes std::fma where it wants one, so a reference can match it bit for bit.
 COMMON    := -std=c++20 -g1 -pthread -ffp-contract=off -I. -DOMPI_SKIP_MPICXX -DMPICH_SKIP_MPICXX $(SANITIZERS) \
   $(if $(DEPS),-isystem $(call quote,$(DEPS)/include)) $(call hdf5_flags,--cflags)
 COMPUTE   := $(if $(SANITIZE),-O1,-O3) -march=$(MARCH) -fno-math-errno -fno-trapping-math -fopenmp-simd -fopenmp
@@ -166,7 +166,7 @@ $(BUILD)/units/%.o: $(BUILD)/stamps/% $(BUILD)/stamps/compile
 	printf '#include "%s"\n' $(UNIT_$*) >$(@:.o=.cc)
 	$(call compile,$(UNIT_$*)) $(if $(IS_CLANG),,-Wno-subobject-linkage) $(precompiled) -MMD -MP -c $(@:.o=.cc) -o $@
 
-# The checksums of the driver's sources, by which a result knows its program (bench/train/results/build_hash.h).
+# The checksums of the driver's sources, which identify the program behind a result (bench/train/results/build_hash.h).
 NOT_OF_DRIVER := kernels/cuda_on_cpu/% bench/train/speed/% %_main.cc %_cases.h %/variations.h %/short_run.h %/version.h %/precompiled.h \
   bench/train/algorithms/formula% $(foreach path,$(FILES),$(if $(findstring test,$(path)),$(path)))
 DRIVER_SOURCES := bench/train/train_main.cc $(filter %.cc %.cu %.h, \

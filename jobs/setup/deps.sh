@@ -21,7 +21,7 @@ names=$(awk '!/^#/ {printf " %s", $1}' "$here/sources.txt")
 for name in ${ONLY:-}; do [[ "$names " = *" $name "* ]] || stop "ONLY names '$name', but the libraries are:$names"; done
 mkdir -p "$deps"/{include,lib}
 deps=$(cd "$deps" && pwd)
-# Configure scripts fail on paths with blanks. So they run in a temporary folder and install through a link.
+# Configure scripts fail on paths with spaces, so they run in a temporary folder and install through a link.
 [[ ${TMPDIR:-} != *" "* ]] || unset TMPDIR
 work=$(mktemp -d)
 prefix=$work/prefix

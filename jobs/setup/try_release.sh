@@ -3,7 +3,7 @@
 #
 # Makes a bare Debian in a temporary folder (git, make, g++ and ca-certificates, nothing else), clones HEAD into it and runs
 # each `make TARGET` (default: run), as on a machine that has not seen the project. Prints its last lines (all, if it
-# fails) and what each part took, ends with its exit status and leaves nothing behind. Root only.
+# fails) and the time of each phase, exits with its exit status and leaves nothing behind. Root only.
 #
 # The host's certificates, proxies and pip configuration are copied.
 # Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 3 GB free.
