@@ -44,7 +44,7 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 }
 
 /// Names the host row after the kernel that run_host() selects. Null means oneDNN.
-Contest& label_host(Contest& contest, const conv2d::OwnVersion* own) {
+Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
   contest.contestants[0].back_end = own ? "own" : "suite";
   contest.contestants[0].idea = own ? own->name : "onednn";
   return contest;
@@ -77,10 +77,10 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
                                   nullptr,
                                   plan.get()};
   };
-  label_host(contests.add("forward", forward, nullptr, repeated_forward), own_version(p))
+  label_host(contests.add("forward", forward, nullptr, repeated_forward), host_kernel_for(p))
       .add_onednn("convolution", onednn::convolution(p, n));
   label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), nullptr);
-  label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), own_version(p));
+  label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), host_kernel_for(p));
   for (Contest& contest : contests.all) contest.flops_on_padding = p.flops_forward(n) - p.least_flops_forward(n);
 }
 

@@ -101,7 +101,7 @@ struct BasicBackwardFilter {
 SKEWBENCH_OPERATION(BackwardFilter, backward_filter_versions);
 
 /// A hand-written CPU convolution. run_host() uses it for the shapes and processors on which it was measured to beat oneDNN.
-struct OwnVersion {
+struct HostKernel {
   const char* name;
   bool (*takes)(const Problem& problem);
   /// KRSC -> the layout that forward() reads.
@@ -110,19 +110,19 @@ struct OwnVersion {
   void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias, bool relu, float* y);
   /// x, dy -> dfilter [k,r,s,c] and dbias [k] (may be null), overwritten.
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
-  bool turns_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
-  double error = 4;           ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
+  bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
+  double error = 4;             ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
   /// Computes dx [n,h,w,c] from dy and the KRSC filter. If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;
 };
 
-extern const OwnVersion few_channels;  ///< conv2d_few_channels.cc
-extern const OwnVersion winograd_2x2;  ///< conv2d_winograd.cc
-extern const OwnVersion winograd_4x4;
-extern const OwnVersion register_blocks;  ///< conv2d_register_blocks.cc
-extern const OwnVersion sample_lanes;     ///< conv2d_sample_lanes.cc
+extern const HostKernel few_channels;  ///< conv2d_few_channels.cc
+extern const HostKernel winograd_2x2;  ///< conv2d_winograd.cc
+extern const HostKernel winograd_4x4;
+extern const HostKernel register_blocks;  ///< conv2d_register_blocks.cc
+extern const HostKernel sample_lanes;     ///< conv2d_sample_lanes.cc
 
 /// Returns the version that run_host() uses for a shape, or null for oneDNN.
-const OwnVersion* own_version(const Problem& problem);
+const HostKernel* host_kernel_for(const Problem& problem);
 
 }  // namespace skewbench::conv2d

@@ -169,6 +169,6 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const OwnVersion few_channels = {"few_channels", takes, lay_out_filter, forward, backward_filter};
+const HostKernel few_channels = {"few_channels", takes, lay_out_filter, forward, backward_filter};
 
 }  // namespace skewbench::conv2d

@@ -1,5 +1,5 @@
 // Convolution on the CPU with oneDNN, using NHWC tensors and oneDNN's preferred filter layout. Hand-written versions replace oneDNN where
-// they were measured to be faster (own_version()).
+// they were measured to be faster (host_kernel_for()).
 #include "kernels/base/aligned.h"
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/products/dnnl_support.h"
@@ -92,8 +92,8 @@ AlignedVector<float> rotate_filter(const Problem& problem, const float* filter) 
 
 }  // namespace
 
-const OwnVersion* own_version(const Problem& problem) {
-  for (const OwnVersion* version : {&few_channels, &winograd_4x4, &winograd_2x2, &register_blocks, &sample_lanes})
+const HostKernel* host_kernel_for(const Problem& problem) {
+  for (const HostKernel* version : {&few_channels, &winograd_4x4, &winograd_2x2, &register_blocks, &sample_lanes})
     if (version->takes(problem)) return version;
   return nullptr;
 }
@@ -101,9 +101,9 @@ const OwnVersion* own_version(const Problem& problem) {
 struct HostPlan::State {
   Problem problem;
   bool has_bias, relu;
-  const OwnVersion* own = nullptr;               // hand-written version, or null for oneDNN
+  const HostKernel* own = nullptr;               // hand-written version, or null for oneDNN
   AlignedVector<float> own_filter, own_rotated;  // its forward_filter and backward_filter
-  bool own_filter_current = false, own_turned_current = false;
+  bool own_filter_current = false, own_rotated_current = false;
   LaidOutFilter forward_filter, backward_filter;
   std::map<int64_t, Plan> forward_plans, backward_input_plans;
   std::map<int64_t, FilterGradient> backward_filter_plans;
@@ -182,12 +182,12 @@ HostPlan::HostPlan(const Problem& problem, bool has_bias, bool relu) : state(std
   state->problem = problem;
   state->has_bias = has_bias;
   state->relu = relu;
-  state->own = own_version(problem);
+  state->own = host_kernel_for(problem);
 }
 HostPlan::~HostPlan() = default;
 
 void HostPlan::parameters_changed() {
-  state->forward_filter.current = state->backward_filter.current = state->own_filter_current = state->own_turned_current = false;
+  state->forward_filter.current = state->backward_filter.current = state->own_filter_current = state->own_rotated_current = false;
 }
 
 template <class Arguments>
@@ -226,10 +226,10 @@ void run_host(const BackwardInput& a) {
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem);
   if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
-  if (state.own && state.own->turns_filter) {
+  if (state.own && state.own->rotates_filter) {
     const Problem turned = rotated_problem(state.problem);
-    if (!state.own_turned_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter).data(), state.own_rotated);
-    state.own_turned_current = true;
+    if (!state.own_rotated_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter).data(), state.own_rotated);
+    state.own_rotated_current = true;
     return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
   }
   Plan& plan = state.backward_input_plan(a.n);

@@ -81,6 +81,6 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const OwnVersion register_blocks = {"register_blocks", takes, lay_out_filter, forward, backward_filter};
+const HostKernel register_blocks = {"register_blocks", takes, lay_out_filter, forward, backward_filter};
 
 }  // namespace skewbench::conv2d

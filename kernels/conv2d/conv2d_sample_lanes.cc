@@ -207,7 +207,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const OwnVersion sample_lanes = {.name = "sample_lanes",
+const HostKernel sample_lanes = {.name = "sample_lanes",
                                  .takes = takes,
                                  .lay_out_filter = lay_out_filter,
                                  .forward = forward,

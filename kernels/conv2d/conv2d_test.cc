@@ -189,8 +189,8 @@ INSTANTIATE_TEST_SUITE_P(Drawn, Conv2dHost, ::testing::ValuesIn(drawn()),
                          [](const auto& drawn_case) { return fmt::format("case{}", drawn_case.index); });
 
 double error_of(const Problem& problem) {
-  const OwnVersion* const own = own_version(problem);
-  return own ? own->error : OwnVersion{}.error;
+  const HostKernel* const own = host_kernel_for(problem);
+  return own ? own->error : HostKernel{}.error;
 }
 
 /// Compares results for integer inputs: exactly, or with a tolerance for versions that are inexact on integers.

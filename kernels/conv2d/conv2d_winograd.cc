@@ -264,7 +264,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 }  // namespace
 
-const OwnVersion winograd_2x2 = {"winograd_2x2", takes<Two>, lay_out_filter<Two>, forward<Two>, backward_filter<Two>, true};
-const OwnVersion winograd_4x4 = {"winograd_4x4", takes<Four>, lay_out_filter<Four>, forward<Four>, backward_filter<Four>, true, 64};
+const HostKernel winograd_2x2 = {"winograd_2x2", takes<Two>, lay_out_filter<Two>, forward<Two>, backward_filter<Two>, true};
+const HostKernel winograd_4x4 = {"winograd_4x4", takes<Four>, lay_out_filter<Four>, forward<Four>, backward_filter<Four>, true, 64};
 
 }  // namespace skewbench::conv2d

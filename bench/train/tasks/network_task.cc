@@ -20,7 +20,7 @@ double NetworkTask::loss_and_gradient(const float* parameters, const Batch& batc
 }
 
 void NetworkTask::enqueue_gradient(const float* parameters, const Batch& batch, float* gradient, double& loss) {
-  REQUIRE(!batch.changes || changes_images(), "{} images came with changes to be made on a device, to a network on the host", batch.count);
+  REQUIRE(!batch.changes || changes_images(), "a host network got {} images that still need augmentation on a device", batch.count);
   network_.enqueue_gradient(
       parameters, {batch.count, images(batch), batch.labels, batch.weights, batch.changes, batch.change, batch.worker, batch.before},
       gradient, loss);
