@@ -85,15 +85,15 @@ class Context {
     task.initial_parameters(hyper.seed, start.data());
     memory().upload(initial_.data(), start.data(), layout_.size() * static_cast<int64_t>(sizeof(T)));
     for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
-    task.call_between_layers([this] {
+    task.between_layers = [this] {
       double& exchanging = meter().seconds.exchange;
       const double before = exchanging;
       exchange_.progress();
       meter().seconds.compute -= exchanging - before;  // the compute timer keeps running
-    });
+    };
   }
   ~Context() {
-    task_.call_between_layers([] {});
+    task_.between_layers = [] {};
   }
   Context(const Context&) = delete;
   Context& operator=(const Context&) = delete;

@@ -35,7 +35,7 @@ struct SplitNN : Algorithm {
   }
 
   static BasicNetwork<T>& network_of(Task<T>& task) {
-    BasicNetwork<T>* const network = task.network_to_cut();
+    auto* const network = dynamic_cast<BasicNetwork<T>*>(&task);
     REQUIRE(network, "splitnn needs the network on the device, so it does not support --device cuda --kernels ref");
     return *network;
   }

@@ -1,3 +1,4 @@
+// The forward pass, loss and backward pass of a network. A training step enters at enqueue_gradient().
 #include "bench/train/models/network.h"
 
 #include <omp.h>
@@ -119,7 +120,7 @@ void BasicNetwork<T>::plan_gradients() {
 }
 
 template <class T>
-void BasicNetwork<T>::reserve(int64_t samples) {
+void BasicNetwork<T>::allocate(int64_t samples) {
   if (samples <= capacity_) return;
   for (int i = 0; i < architecture_.activations(); ++i)
     activations_[static_cast<std::size_t>(i)].at_least(samples * architecture_.shape(i).size());
@@ -203,7 +204,7 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers
     in_parts(n, nodes_[i].end > 0 ? architecture_.micro_batch : n, take, [](int64_t, int64_t) {});
     const double end = now();
     seconds_[i].forward += end - start;
-    between_layers();
+    this->between_layers();
     start = now();
   }
   return activation(static_cast<int>(layers.end));  // layer i reads earlier ones and writes i + 1
@@ -234,7 +235,7 @@ void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normalise
     for (const auto& [target, of] : {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
       if (target.sum >= 0) add(n * architecture_.shape(of).size(), slot(target.slot), slot(target.sum));
     seconds_[i].backward += now() - start;
-    between_layers();
+    this->between_layers();
   }
 }
 
@@ -271,7 +272,7 @@ void BasicNetwork<T>::in_parallel(int64_t count, Action action) {
 
 template <class T>
 void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss) {
-  reserve(count);
+  allocate(count);
   forward_and_backward(stage(samples, first, count), static_cast<double>(samples.count), all(), gradient, losses + first, loss);
 }
 
@@ -327,7 +328,7 @@ void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages
 template <class T>
 const T* BasicNetwork<T>::forward_to(int cut, const T* parameters, const LabelledImages<T>& samples) {
   const Layers first{0, static_cast<std::size_t>(cut)};
-  reserve(samples.count);
+  allocate(samples.count);
   set_parameters(parameters, first);
   return forward(stage(samples, 0, samples.count), first, /*is_evaluation=*/false);
 }
@@ -337,7 +338,7 @@ const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* cros
                                      double& loss) {
   const Layers last{static_cast<std::size_t>(cut), nodes_.size()};
   const int64_t n = labels.count;
-  reserve(n);
+  allocate(n);
   losses_.at_least(n);
   set_parameters(parameters, last);
   if (crossing != activation(cut)) backend_.copy(activation(cut), crossing, n * architecture_.shape(cut).size());
@@ -386,7 +387,7 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
       n, architecture_.couples_evaluated_samples() ? kCoupledEvaluation : architecture_.micro_batch,
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
-        network.reserve(count);
+        network.allocate(count);
         const LabelledImages<T> part = network.stage({n, images, labels, nullptr}, first, count);
         const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
         Evaluation* const result = transfers_ ? result_.data() : &sums[static_cast<std::size_t>(thread)];
@@ -398,6 +399,31 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
       });
   settle();
   return total;
+}
+
+template <class T>
+void BasicNetwork<T>::enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
+  REQUIRE(batch.samples && batch.labels, "a network needs images and labels; this batch of {} has none", batch.count);
+  REQUIRE(!batch.changes || changes_images(), "a network on the host cannot augment its {} images", batch.count);
+  const std::vector<T> weights(batch.weights, batch.weights + (batch.weights ? batch.count : 0));
+  const LabelledImages<T> samples{batch.count,   reinterpret_cast<const uint8_t*>(batch.samples),
+                                  batch.labels,  batch.weights ? weights.data() : nullptr,
+                                  batch.changes, batch.change,
+                                  batch.worker,  batch.before};
+  enqueue_gradient(parameters, samples, gradient, loss);
+}
+
+template <class T>
+double BasicNetwork<T>::loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) {
+  double loss = 0;
+  enqueue_gradient(parameters, batch, gradient, loss);
+  settle();
+  return loss;
+}
+
+template <class T>
+Evaluation BasicNetwork<T>::evaluate(const T* parameters, const Batch& samples) {
+  return evaluate(parameters, samples.count, reinterpret_cast<const uint8_t*>(samples.samples), samples.labels);
 }
 
 template class BasicNetwork<float>;

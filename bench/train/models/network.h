@@ -15,7 +15,7 @@
 
 #include "bench/train/models/architecture.h"
 #include "bench/train/models/layers.h"
-#include "kernels/augment/augment.h"
+#include "bench/train/tasks/task.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 namespace skewbench::train {
@@ -50,23 +50,26 @@ struct LayerSeconds {
 /// One network serves all workers of a rank in turn. Results depend only on parameters, samples and position in the run, not on earlier
 /// calls. T is float; T = double always runs the references and exists for the gradient tests.
 template <class T>
-class BasicNetwork {
+class BasicNetwork : public Task<T> {
  public:
   /// Throws if the transform does not match the input's channels. Only the host supports several threads.
   BasicNetwork(Architecture architecture, const InputTransform& transform, Backend backend, int threads = 1);
-  ~BasicNetwork();
+  ~BasicNetwork() override;
   BasicNetwork(const BasicNetwork&) = delete;  // layers refer to architecture_
   BasicNetwork& operator=(const BasicNetwork&) = delete;
 
   const Architecture& architecture() const { return architecture_; }
-  const Layout& layout() const { return architecture_.layout(); }
-  Memory memory() const { return backend_.memory; }  ///< holds parameters and gradients; samples and losses are on the host
+  const Layout& layout() const override { return architecture_.layout(); }
+  double flops_per_sample() const override { return architecture_.flops_per_sample(); }
+  bool has_classes() const override { return true; }
+  bool changes_images() const override { return memory().on_device(); }
+  Memory memory() const override { return backend_.memory; }  ///< holds parameters and gradients; samples and losses are on the host
   /// `parameters` is always host memory.
-  void initial_parameters(uint64_t seed, T* parameters) const { architecture_.initial_parameters(seed, parameters); }
+  void initial_parameters(uint64_t seed, T* parameters) const override { architecture_.initial_parameters(seed, parameters); }
 
   /// Allocates the activations for this training batch size and for evaluation.
-  void prepare(int64_t batch) {
-    reserve(architecture_.couples_samples() ? std::max(batch, architecture_.micro_batch) : architecture_.micro_batch);
+  void reserve(int64_t batch) override {
+    allocate(architecture_.couples_samples() ? std::max(batch, architecture_.micro_batch) : architecture_.micro_batch);
   }
 
   /// Returns sum_i w_i loss_i / n and writes its gradient [layout().size()], with zero gaps. The range of a running statistic receives
@@ -76,7 +79,12 @@ class BasicNetwork {
                            T* losses);
   /// The asynchronous form. `loss` is valid after settle() and must live until then. The samples may be reused immediately.
   void enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss);
-  void settle();
+  void settle() override;
+
+  // The Task interface forwards to the overloads on images.
+  double loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) override;
+  void enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) override;
+  Evaluation evaluate(const T* parameters, const Batch& samples) override;
 
   // Split learning (Architecture::cut) takes three calls per batch, without micro-batches. No other call may come between them. Each
   // writes only the gradient tensors of its own layers.
@@ -88,11 +96,8 @@ class BasicNetwork {
   /// Backpropagates that gradient through the layers before the cut.
   void backward_from(int cut, const T* cut_gradient, int64_t count, T* gradient);
 
-  using Evaluation = softmax_cross_entropy::Evaluation;
   /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any.
   Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels);
-
-  std::function<void()> between_layers = [] {};  ///< runs on the calling thread after each layer, forward and backward
 
   /// Overrides the architecture's micro-batch size.
   void set_micro_batch(int64_t samples);
@@ -105,7 +110,7 @@ class BasicNetwork {
  private:
   struct Node;
   void plan_gradients();
-  void reserve(int64_t samples);
+  void allocate(int64_t samples);
   struct Layers {  // a range of node indices
     std::size_t begin, end;
   };

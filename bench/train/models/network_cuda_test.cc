@@ -18,7 +18,7 @@ using namespace network_cases;
 struct Result {
   double loss = 0;
   AlignedVector<float> gradient, losses;
-  Network::Evaluation evaluation;
+  Evaluation evaluation;
 };
 
 /// Gradient and evaluation with parameters, gradient and activations in the network's memory.

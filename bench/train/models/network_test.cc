@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "bench/train/models/network_cases.h"
-#include "bench/train/tasks/network_task.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/error.h"
@@ -296,7 +295,7 @@ TEST(Network, MemorisesAFewImages) {
   for (const Case& c : {Case{"lenet", "group", {28, 28, 1}}, Case{"resnet20", "group", {16, 16, 3}}, Case{"resnet20", "batch", {16, 16, 3}},
                         Case{"mlp", "none", {28, 28, 1}}, Case{"logistic", "none", {28, 28, 1}}}) {
     const Samples samples(c, 16, 10);
-    NetworkTask task(architecture_of(c), transform_of(c), Kernels::host);
+    Network task(architecture_of(c), transform_of(c), Kernels::host);
     const auto size = static_cast<std::size_t>(task.layout().size());
     AlignedVector<float> x(size), gradient(size), momentum(size);
     task.initial_parameters(1, x.data());

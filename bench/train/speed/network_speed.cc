@@ -11,9 +11,9 @@
 
 #include "bench/harness/spread.h"
 #include "bench/train/models/models.h"
+#include "bench/train/models/network.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/verdict.h"
-#include "bench/train/tasks/network_task.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/random.h"
 #include "kernels/sgd/sgd.h"
@@ -80,8 +80,7 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   if (options.micro_batch > 0) architecture.micro_batch = options.micro_batch;
   const auto channels = static_cast<std::size_t>(c.input.c);
   const InputTransform transform{std::vector<float>(channels, 127.5f), std::vector<float>(channels, 1 / 64.0f)};
-  NetworkTask task(architecture, transform, Kernels::host, options.threads), reference(architecture, transform, Kernels::ref);
-  const Network& network = task.network();
+  Network network(architecture, transform, Kernels::host, options.threads), reference(architecture, transform, Kernels::ref);
 
   Random random(1, 0, 0, Purpose::synthetic_data);
   std::vector<std::byte> images(static_cast<std::size_t>(options.batch * c.input.size()));
@@ -89,15 +88,15 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   for (std::byte& byte : images) byte = static_cast<std::byte>(random.bits());
   for (int32_t& label : labels) label = static_cast<int32_t>(random.below(10));
   const Batch batch{options.batch, images.data(), labels.data(), nullptr};
-  const auto size = static_cast<std::size_t>(task.layout().size());
+  const auto size = static_cast<std::size_t>(network.layout().size());
   AlignedVector<float> x(size), gradient(size), momentum(size);
-  task.initial_parameters(1, x.data());
+  network.initial_parameters(1, x.data());
 
   // The reference is slow, so check only a few samples, and only two for a large network.
   const auto affordable = std::clamp(static_cast<int64_t>(2e9 / architecture.flops_per_sample()), int64_t{2}, int64_t{9});
   const int64_t checked = std::min(options.batch, affordable);
   int64_t next = 0;
-  const Verdict verdict = check_gradient(task, reference, x.data(), [&] {
+  const Verdict verdict = check_gradient(network, reference, x.data(), [&] {
     const int64_t first = next++ * checked % (options.batch - checked + 1);
     return Batch{checked, images.data() + first * c.input.size(), labels.data() + first, nullptr};
   });
@@ -108,9 +107,9 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
   const sgd::Options sgd_options{.lr = 1e-3, .momentum = 0.9, .weight_decay = 1e-4};
   const auto step = [&] {
     const double start = now(), forward = network.forward_seconds(), backward = network.backward_seconds();
-    task.loss_and_gradient(x.data(), batch, gradient.data());
+    network.loss_and_gradient(x.data(), batch, gradient.data());
     const double middle = now();
-    run_host(sgd::Step{{&task.layout()}, sgd_options, x.data(), gradient.data(), momentum.data(), x.data(), true});
+    run_host(sgd::Step{{&network.layout()}, sgd_options, x.data(), gradient.data(), momentum.data(), x.data(), true});
     const double end = now();
     return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward, end - middle};
   };

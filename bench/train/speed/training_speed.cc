@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "bench/harness/spread.h"
+#include "bench/train/models/network.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/tasks/network_task.h"
 #include "bench/train/trainer.h"
 
 namespace skewbench::train {
@@ -136,7 +136,7 @@ bool measure_case(const MeasuredNetwork& c, const SpeedOptions& options, double 
                                                                           data.dataset.classes, many, settings_many.hyper.seed);
   // Both runs share one task, because buffer addresses affect the time more than the effect being measured.
   const std::shared_ptr<Task<float>> task = make_task<float>(settings_few, data.dataset);
-  const Network& network = dynamic_cast<const NetworkTask&>(*task).network();
+  const Network& network = dynamic_cast<const Network&>(*task);
   Trainer<float> workers_few(settings_few, data.dataset, data.partition, communicator, task);
   Trainer<float> workers_many(settings_many, data.dataset, partition_many, communicator, task);
 
@@ -186,7 +186,7 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
                                     {{"algorithm", entry.name}, {"topology", entry.tested_on}});
     const CaseData data = load_case(settings);
     const std::shared_ptr<Task<float>> task = make_task<float>(settings, data.dataset);
-    const Network& network = dynamic_cast<const NetworkTask&>(*task).network();
+    const Network& network = dynamic_cast<const Network&>(*task);
     Trainer<float> workers(settings, data.dataset, data.partition, communicator, task);
     measure(workers, network, 2, communicator);  // makes the plans
     std::vector<double> own, steps;

@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "bench/train/models/models.h"
+#include "bench/train/models/network.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/collaboration.h"
-#include "bench/train/tasks/network_task.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
@@ -78,13 +78,14 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
 class CopyThroughTask : public Task<float> {
  public:
   CopyThroughTask(std::unique_ptr<Task<float>> task, Memory memory)
-      : task_(std::move(task)), memory_(memory), parameters_(static_cast<std::size_t>(layout().size())), gradient_(parameters_.size()) {}
+      : task_(std::move(task)), memory_(memory), parameters_(static_cast<std::size_t>(layout().size())), gradient_(parameters_.size()) {
+    task_->between_layers = [this] { between_layers(); };
+  }
 
   const Layout& layout() const override { return task_->layout(); }
   double flops_per_sample() const override { return task_->flops_per_sample(); }
   bool has_classes() const override { return task_->has_classes(); }
   Memory memory() const override { return memory_; }
-  void call_between_layers(std::function<void()> action) override { task_->call_between_layers(std::move(action)); }
   void initial_parameters(uint64_t seed, float* parameters) const override { task_->initial_parameters(seed, parameters); }
 
   double loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) override {
@@ -187,8 +188,8 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
   const InputTransform transform = input_transform(settings.options.text("pixels"), dataset);
   const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
   if (!memory.on_device() || kernels == Kernels::ref)
-    return on_host(std::make_unique<NetworkTask>(std::move(architecture), transform, kernels, settings.threads));
-  return std::make_unique<NetworkTask>(std::move(architecture), transform, memory.queue());
+    return on_host(std::make_unique<Network>(std::move(architecture), transform, kernels, settings.threads));
+  return std::make_unique<Network>(std::move(architecture), transform, memory.queue());
 }
 
 }  // namespace skewbench::train

@@ -33,9 +33,6 @@ struct Batch {
 using Evaluation = softmax_cross_entropy::Evaluation;  ///< without classes, only the loss is meaningful
 
 template <class T>
-class BasicNetwork;
-
-template <class T>
 class Task {
  public:
   virtual ~Task() = default;
@@ -56,11 +53,8 @@ class Task {
   /// Allocates buffers for a batch size, so that a lack of device memory shows before the first step.
   virtual void reserve(int64_t) {}
 
-  /// Sets a callback that runs between a network's layers. The exchange uses it to progress messages in flight.
-  virtual void call_between_layers(std::function<void()>) {}
-
-  /// Returns the network for algorithms/splitnn.cc, or null if there is none in memory().
-  virtual BasicNetwork<T>* network_to_cut() { return nullptr; }
+  /// A network calls this on the calling thread after each layer. The exchange uses it to progress messages in flight.
+  std::function<void()> between_layers = [] {};
 
   /// Writes the initial vector [layout().size()] on the host, gaps zero; the same for every worker.
   virtual void initial_parameters(uint64_t seed, T* parameters) const = 0;
