@@ -149,7 +149,7 @@ class Runner:
         self.stop, self.done, self.begin = 0, 0, time.monotonic()
 
     def command(self, case):
-        program = case.program(self.folder) + (["--if-changed", "begin-anew"] if self.may_rerun(case.name) else [])
+        program = case.program(self.folder) + (["--if-changed", "restart"] if self.may_rerun(case.name) else [])
         ranks = case.ranks or min(self.sweep.ranks or launch.cores(), int(case.config["workers"]))
         return launch.find_launcher(case.train).start(program, ranks, bind=ranks >= launch.cores())
 

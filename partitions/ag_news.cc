@@ -1,6 +1,5 @@
 // Loads AG News (Zhang, Zhao and LeCun, 2015) as a hashed bag of words. The papers fine-tune DistilBERT, which uses word order. Word counts
 // suit the models in this suite.
-#include <filesystem>
 
 #include "kernels/base/error.h"
 #include "kernels/base/text_file.h"

@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <fstream>
 
-#include "kernels/base/compare.h"
 #include "partitions/temporary_folder.h"
 
 namespace skewbench::partitions {

@@ -46,8 +46,8 @@ void describe(CLI::App& app, Options& options) {
 }
 
 void print_list() {
-  for (const Named& entry : list_datasets()) fmt::print("dataset  {:<36} {}\n", entry.name, entry.sentence);
-  for (const Named& entry : list_partitioners()) fmt::print("skew     {:<36} {}\n", entry.name, entry.sentence);
+  for (const Named& entry : list_datasets()) fmt::print("{}", two_columns("dataset  " + entry.name, entry.sentence, 32));
+  for (const Named& entry : list_partitioners()) fmt::print("{}", two_columns("skew     " + entry.name, entry.sentence, 32));
 }
 
 void write_text(const std::string& path, const std::string& text) {

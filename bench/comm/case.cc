@@ -57,7 +57,8 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
     if (each.operation == "relay_sum" || (each.is_baseline() && each.operation == "gossip")) vectors += 2;
     else if (!placement.hosts(from)) remote_senders.insert(from);
   }
-  const bool copies_vectors = each.transport != "auto" && each.transport != "shared" && !has_codec && each.operation != "all_reduce";
+  const bool reads_in_place = !each.is_baseline() && exchange::uses_arena(each.transport);
+  const bool copies_vectors = !reads_in_place && !has_codec && each.operation != "all_reduce";
   return vectors + (copies_vectors ? std::ssize(remote_senders) : 0);
 }
 

@@ -1,7 +1,5 @@
 #include "bench/comm/operation.h"
 
-#include <algorithm>
-
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/codec/codec.h"
 #include "comm/compressed/compressed.h"

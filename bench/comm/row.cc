@@ -3,25 +3,11 @@
 #include <fmt/format.h>
 
 #include <cmath>
-#include <sstream>
 
 namespace skewbench::bench_comm {
 namespace {
 
-constexpr std::size_t kIndent = 28, kWidth = 80;  // of the table
-
-/// Wraps the text to fit beside the row labels.
-std::string wrapped(const std::string& text, const std::string& next_line) {
-  std::string lines;
-  std::size_t length = 0;
-  std::istringstream words(text);
-  for (std::string word; words >> word; length += word.size() + 1) {
-    const bool fits = length + word.size() <= kWidth - kIndent;
-    lines += lines.empty() ? word : (fits ? " " : next_line) + word;
-    if (!fits) length = 0;
-  }
-  return lines;
-}
+constexpr std::size_t kIndent = 28;  // of the table
 
 }  // namespace
 
@@ -64,7 +50,7 @@ void Table::print(const Row& row) {
   }
   const std::string what = row.config.label(), next_line = "\n" + std::string(kIndent, ' ');
   if (row.verdict != "PASSED") {
-    fmt::print("{} {}{}{}\n", row.verdict, what, next_line, wrapped(row.reason, next_line));
+    fmt::print("{} {}\n{}", row.verdict, what, two_columns("", row.reason, kIndent));
   } else {
     const double whole = (row.encode + row.exchange + row.decode + row.mix) / 100;
     fmt::print("{} {:<20}{}{:>7}{:>7}{:>7}{:>6}{:>6}", row.verdict, what, what.size() > 20 ? next_line : " ",

@@ -4,7 +4,6 @@
 #include <mpi.h>
 
 #include <functional>
-#include <string>
 
 #include "comm/exchange/watchdog.h"
 #include "kernels/base/error.h"

@@ -106,6 +106,8 @@ void require_transport(const std::string& name, bool on_device) {
           on_device ? "the host" : "a CUDA device", fmt::join(transport_names(on_device), ", "));
 }
 
+bool uses_arena(const std::string& name) { return find_transport(name).arena != ArenaUse::none; }
+
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name) {
   const ArenaUse use = find_transport(name).arena;
   if (communicator.size() == 1 || use == ArenaUse::none) return nullptr;

@@ -76,6 +76,9 @@ void require_transport(const std::string& name, bool on_device);
 /// Collective. Returns why these ranks cannot use the transport on this machine, or an empty string.
 std::string why_unavailable(const Communicator& communicator, Memory memory, const std::string& name);
 
+/// Whether the transport reads vectors in shared host memory where it can.
+bool uses_arena(const std::string& name);
+
 /// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks, otherwise null.
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
 

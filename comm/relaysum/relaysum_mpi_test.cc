@@ -10,7 +10,6 @@
 
 #include "comm/exchange/test_world.h"
 #include "comm/scheme_test_vectors.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::relaysum {
 namespace {

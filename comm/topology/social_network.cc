@@ -1,4 +1,3 @@
-#include <algorithm>
 
 #include "comm/topology/families.h"
 #include "kernels/base/error.h"

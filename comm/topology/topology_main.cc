@@ -92,8 +92,8 @@ int main(int argc, char** argv) {
   CLI11_PARSE(app, argc, argv);
   try {
     if (with_list) {
-      for (const Named& each : list_topologies()) fmt::print("{:<28}{}\n", each.name, each.sentence);
-      for (const Named& each : list_weights()) fmt::print("{:<28}{}\n", "--weights " + each.name, each.sentence);
+      for (const Named& each : list_topologies()) fmt::print("{}", two_columns(each.name, each.sentence, 28));
+      for (const Named& each : list_weights()) fmt::print("{}", two_columns("--weights " + each.name, each.sentence, 28));
       return 0;
     }
     if (with_all) {

@@ -226,6 +226,6 @@ class Restart(RunTest):
         changed.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
         message = re.search(r"^train: (.*)", self.ended(self.start(options, 2, self.out), 1), re.MULTILINE)[1]
         self.assertIn("the data have changed since", message)
-        self.assertIn("--if-changed go-on to use it anyway", message)
+        self.assertIn("--if-changed resume to use it anyway", message)
         changed.write_bytes(content)
         self.restart("The data change between two starts", message, options)

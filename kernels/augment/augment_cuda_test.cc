@@ -8,10 +8,7 @@
 namespace skewbench::augment {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::version_name;
+using namespace test_arrays;
 using Bytes = std::vector<uint8_t>;
 
 // Five values per image, in the order of Change's fields.
@@ -41,11 +38,9 @@ Problem for_version(const device::Version<Augment>& version, Problem problem) {
   return problem;
 }
 
-class AugmentCuda : public ::testing::TestWithParam<device::Version<Augment>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, AugmentCuda, ::testing::ValuesIn(augment_versions()), version_name);
+VERSION_SUITE(AugmentCuda, augment_versions());
 
 TEST_P(AugmentCuda, EveryChangeOfSmallImages) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Problem& problem : {Problem{4, 5, 3}, {3, 2, 4}, {1, 1, 1}, {2, 1, 16}, {3, 7, 1}}) {
     Changes changes;
@@ -59,14 +54,13 @@ TEST_P(AugmentCuda, EveryChangeOfSmallImages) {
 }
 
 TEST_P(AugmentCuda, SizesNearTheBlockSize) {
-  NEEDS_DEVICE();
   const Changes changes = {1, 1, -2, 2, 60, 0, -1, 3, 5, 5, 1, 0, 0, 1, 30};
   for (const Problem& problem :
        {Problem{1, 127, 4}, {1, 128, 4}, {1, 129, 4}, {43, 4, 3}, {1, 127, 1}, {1, 129, 1}, {7, 23, 3}, {32, 32, 3}})
     expect_reference(GetParam(), for_version(GetParam(), problem), changes);
   expect_reference(GetParam(), {129, 129, 1, 129, 129}, {0, 0, 0, 128, 128});  // the first pixel centres are at 127/256
-  for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(3, 200); ++i) {
+    Draw draw(i);
     Changes drawn;
     for (int64_t n = draw.from(1, 5); n > 0; --n)
       for (const int64_t value : {draw.from(0, 1), draw.from(-4, 4), draw.from(-4, 4), draw.from(1, 12), draw.from(1, 12)})

@@ -1,6 +1,5 @@
 #include "kernels/base/hdf5_handles.h"
 
-#include <cerrno>
 #include <cstring>
 
 namespace skewbench::hdf5 {

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <cmath>
 #include <numeric>
+#include <sstream>
 
 #include "kernels/base/error.h"
 
@@ -38,6 +39,19 @@ T parse_whole(std::string_view text, std::string_view what, const char* kind) {
 }
 
 }  // namespace
+
+std::string two_columns(const std::string& label, const std::string& text, std::size_t indent) {
+  std::string lines = fmt::format("{:<{}}", label, indent - 1);
+  const std::string next_line = "\n" + std::string(indent - 1, ' ');
+  if (label.size() >= indent) lines += next_line;
+  std::istringstream words(text);
+  for (std::string word; words >> word;) {
+    const std::size_t column = lines.size() - (lines.rfind('\n') + 1);
+    if (column >= indent && column + word.size() >= 80) lines += next_line;
+    lines += " " + word;
+  }
+  return lines + "\n";
+}
 
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known) {
   const auto best = std::min_element(known.begin(), known.end(),

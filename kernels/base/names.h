@@ -15,6 +15,9 @@ struct Named {
   std::string sentence;
 };
 
+/// Returns `label` with `text` beside it, indented by `indent` and wrapped at 80 columns. A longer label gets its own line.
+std::string two_columns(const std::string& label, const std::string& text, std::size_t indent);
+
 /// Returns the entry of `known` with the smallest edit distance to `name`, or "" if `known` is empty.
 std::string nearest_name(std::string_view name, const std::vector<std::string>& known);
 

@@ -1,7 +1,6 @@
 #include "kernels/base/spread_values.h"
 
 #include <algorithm>
-#include <cmath>
 
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"

@@ -6,11 +6,6 @@ namespace skewbench::batch_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::FewBlocks;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
-using test_arrays::within;
 
 template <class Arguments>
 using Version = device::Version<Arguments>;
@@ -37,8 +32,8 @@ std::vector<Case> all_cases() {
   }
   all.push_back({64, 8, false, false, 0, 1e-3, 1e-6});  // variance comparable to eps
   all.push_back({64, 7, false, false, 0, 1e-3, 1e-6});
-  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
-    test_arrays::Draw draw(drawn);
+  for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
+    Draw draw(drawn);
     const int64_t c = draw.from(0, 1) ? 4 * draw.from(1, 20) : draw.from(1, 80);
     all.push_back({draw.from(1, 40000 / c), c, draw.from(0, 1) != 0, draw.from(0, 1) != 0});
   }
@@ -76,10 +71,8 @@ struct Call : OnDevice {
 
 // --- forward -------------------------------------------------------------------------------------------------------
 
-class BatchNormCudaForwardTraining : public ::testing::TestWithParam<Version<ForwardTraining>> {};
-class BatchNormCudaForwardInference : public ::testing::TestWithParam<Version<ForwardInference>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, BatchNormCudaForwardTraining, ::testing::ValuesIn(forward_training_versions()), version_name);
-INSTANTIATE_TEST_SUITE_P(Versions, BatchNormCudaForwardInference, ::testing::ValuesIn(forward_inference_versions()), version_name);
+VERSION_SUITE(BatchNormCudaForwardTraining, forward_training_versions());
+VERSION_SUITE(BatchNormCudaForwardInference, forward_inference_versions());
 
 template <class Forward>
 constexpr bool kIsFrozen = std::is_same_v<Forward, ForwardInference>;
@@ -104,17 +97,10 @@ void expect_all_forward(const Version<Forward>& version) {
   for (const Case& at : all_cases()) taken += expect_forward(version, at);
   EXPECT_GE(taken, 25);
 }
-TEST_P(BatchNormCudaForwardTraining, AgainstReference) {
-  NEEDS_DEVICE();
-  expect_all_forward(GetParam());
-}
-TEST_P(BatchNormCudaForwardInference, AgainstReference) {
-  NEEDS_DEVICE();
-  expect_all_forward(GetParam());
-}
+TEST_P(BatchNormCudaForwardTraining, AgainstReference) { expect_all_forward(GetParam()); }
+TEST_P(BatchNormCudaForwardInference, AgainstReference) { expect_all_forward(GetParam()); }
 
 TEST_P(BatchNormCudaForwardTraining, AConstantGivesTheShift) {
-  NEEDS_DEVICE();
   const Case at{200, 20};
   Expected e(at, false);
   e.x.assign(e.x.size(), 12345.678f);
@@ -126,7 +112,6 @@ TEST_P(BatchNormCudaForwardTraining, AConstantGivesTheShift) {
 }
 
 TEST_P(BatchNormCudaForwardTraining, AnOutlierInTheFirstRowDoesNoHarm) {
-  NEEDS_DEVICE();
   const Case at{3000, 4};  // the first row is the pivot of a channel's moments
   Expected e(at, false);
   e.x[0] = 1e4f, e.x[1] = -1e4f;
@@ -152,14 +137,8 @@ void expect_nan_passes_the_relu(const Version<Forward>& version) {
     EXPECT_TRUE(std::isnan(on.get(on.a.variance)[5]) && !std::isnan(on.get(on.a.variance)[4]));
   }
 }
-TEST_P(BatchNormCudaForwardTraining, NanStaysInItsChannelAndPassesTheRelu) {
-  NEEDS_DEVICE();
-  expect_nan_passes_the_relu(GetParam());
-}
-TEST_P(BatchNormCudaForwardInference, NanPassesTheReluWithoutSpreading) {
-  NEEDS_DEVICE();
-  expect_nan_passes_the_relu(GetParam());
-}
+TEST_P(BatchNormCudaForwardTraining, NanStaysInItsChannelAndPassesTheRelu) { expect_nan_passes_the_relu(GetParam()); }
+TEST_P(BatchNormCudaForwardInference, NanPassesTheReluWithoutSpreading) { expect_nan_passes_the_relu(GetParam()); }
 
 template <class Forward>
 void expect_in_place_and_runs_alike(const Version<Forward>& version) {
@@ -184,14 +163,8 @@ void expect_in_place_and_runs_alike(const Version<Forward>& version) {
   over_residual.run(version);
   EXPECT_TRUE(same_bits(over_residual.get(over_residual.a.residual), y));
 }
-TEST_P(BatchNormCudaForwardTraining, InPlaceAndDeterministic) {
-  NEEDS_DEVICE();
-  expect_in_place_and_runs_alike(GetParam());
-}
-TEST_P(BatchNormCudaForwardInference, InPlaceAndDeterministic) {
-  NEEDS_DEVICE();
-  expect_in_place_and_runs_alike(GetParam());
-}
+TEST_P(BatchNormCudaForwardTraining, InPlaceAndDeterministic) { expect_in_place_and_runs_alike(GetParam()); }
+TEST_P(BatchNormCudaForwardInference, InPlaceAndDeterministic) { expect_in_place_and_runs_alike(GetParam()); }
 
 // --- backward, with batch and frozen statistics --------------------------------------------------------------------
 
@@ -205,7 +178,7 @@ std::vector<BackwardVersion> backward_versions() {
   for (const auto& version : backward_frozen_versions()) all.push_back({version, true});
   return all;
 }
-class BatchNormCudaBackward : public ::testing::TestWithParam<BackwardVersion> {};
+using BatchNormCudaBackward = VersionTest<BackwardVersion>;
 INSTANTIATE_TEST_SUITE_P(Versions, BatchNormCudaBackward, ::testing::ValuesIn(backward_versions()), [](const auto& at) {
   return fmt::format("v{}_{}{}", at.param.version.number, at.param.version.idea, at.param.is_frozen ? "_frozen" : "");
 });
@@ -218,31 +191,28 @@ bool expect_backward(const Version<Backward>& version, const Case& at, bool is_f
   on.run(version);
   EXPECT_TRUE(on.intact());
   e.expect_backward(on.get(on.a.dx), on.get(on.a.dgamma), on.get(on.a.dbeta));
-  EXPECT_TRUE(!at.add || test_arrays::same_numbers(on.get(on.a.dresidual), e.dresidual));
+  EXPECT_TRUE(!at.add || same_numbers(on.get(on.a.dresidual), e.dresidual));
   return true;
 }
 
 TEST_P(BatchNormCudaBackward, AgainstReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : all_cases()) taken += expect_backward(GetParam().version, at, GetParam().is_frozen);
   EXPECT_GE(taken, 25);
 }
 
 TEST_P(BatchNormCudaBackward, ExactOnIntegersAndDeterministic) {
-  NEEDS_DEVICE();
   const Case at{1234, 20, true};
   Expected e(at, GetParam().is_frozen);
-  e.dy = test_arrays::small_integers<float>(at.size(), 9, 1);
+  e.dy = small_integers<float>(at.size(), 9, 1);
   e.compute(at);
   const Call<Backward> on(at, e), again(at, e);
   on.run(GetParam().version), again.run(GetParam().version);
-  EXPECT_TRUE(test_arrays::same_numbers(on.get(on.a.dbeta), e.dbeta));
+  EXPECT_TRUE(same_numbers(on.get(on.a.dbeta), e.dbeta));
   for (const auto output : {&Backward::dx, &Backward::dgamma}) EXPECT_TRUE(same_bits(on.get(on.a.*output), again.get(again.a.*output)));
 }
 
 TEST_P(BatchNormCudaBackward, DxOrDresidualMayAliasDy) {
-  NEEDS_DEVICE();
   const auto& version = GetParam().version;
   for (const bool relu : {false, true})
     for (const bool add : {false, true}) {
@@ -264,7 +234,6 @@ TEST_P(BatchNormCudaBackward, DxOrDresidualMayAliasDy) {
 }
 
 TEST_P(BatchNormCudaBackward, NanAffectsItsChannelOrOneFrozenElement) {
-  NEEDS_DEVICE();
   const Case at{67, 16};
   Expected e(at, GetParam().is_frozen);
   e.dy[16 * 40 + 5] = std::nanf("");
@@ -296,7 +265,7 @@ struct ExactArrays {
   const float* in(std::span<const float> values) { return inputs.emplace_back(values).data(); }
   const float* exact(std::span<const float> values) { return in(values); }
   float* out(int64_t size) { return outputs.emplace_back(size).data(); }
-  std::deque<test_arrays::ExactInput<float>> inputs;
+  std::deque<ExactInput<float>> inputs;
   std::deque<device::Array<float>> outputs;
 };
 

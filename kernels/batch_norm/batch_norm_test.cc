@@ -6,9 +6,6 @@ namespace skewbench::batch_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::Guarded;
-using test_arrays::refusal;
-using test_arrays::same_bits;
 
 // --- the reference -------------------------------------------------------------------------------------------------
 
@@ -55,14 +52,14 @@ TEST(BatchNormRef, GradientsMatchCentralDifferences) {
         else
           run_ref(BasicForwardTraining<double>{problem, rows, x.data(), gamma.data(), beta.data(), nullptr, y.data(), mean.data(),
                                                variance.data()});
-        return test_arrays::dot(y, dy);
+        return dot(y, dy);
       };
       loss();
       run_ref(BasicBackward<double>{problem, rows, x.data(), y.data(), dy.data(), mean.data(), variance.data(), gamma.data(), dx.data(),
                                     nullptr, dgamma.data(), dbeta.data(), frozen});
-      EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx)) << relu << frozen;
-      EXPECT_TRUE(test_arrays::gradient_matches(loss, gamma, dgamma)) << relu << frozen;
-      EXPECT_TRUE(test_arrays::gradient_matches(loss, beta, dbeta)) << relu << frozen;
+      EXPECT_TRUE(gradient_matches(loss, x, dx)) << relu << frozen;
+      EXPECT_TRUE(gradient_matches(loss, gamma, dgamma)) << relu << frozen;
+      EXPECT_TRUE(gradient_matches(loss, beta, dbeta)) << relu << frozen;
     }
 }
 
@@ -121,10 +118,10 @@ TEST(BatchNormHost, EqualsTheReference) {
       SCOPED_TRACE(at.text());
       const Expected e(at, flags & 2);
       const OnHost got(at, e), again(at, e);
-      EXPECT_TRUE(test_arrays::within(got.y.span(), e.y, e.y_size, 8));
+      EXPECT_TRUE(within(got.y.span(), e.y, e.y_size, 8));
       if (!e.frozen) e.expect_statistics(at, got.mean.span(), got.variance.span());
       e.expect_backward(got.dx.span(), got.dgamma.span(), got.dbeta.span());
-      EXPECT_TRUE(!at.add || test_arrays::same_numbers(got.dresidual.span(), e.dresidual));
+      EXPECT_TRUE(!at.add || same_numbers(got.dresidual.span(), e.dresidual));
       EXPECT_TRUE(same_bits(again.y.span(), got.y.span()));
       if (!e.frozen) continue;
       Floats x = e.x;

@@ -6,9 +6,7 @@
 namespace skewbench::batch_norm {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::normals;
-using test_arrays::run_version;
+using namespace test_arrays;
 
 TEST(BatchRenormCuda, AgainstReference) {
   NEEDS_DEVICE();

@@ -9,7 +9,6 @@ namespace skewbench::conv2d {
 namespace {
 
 using namespace product_tests;
-using test_arrays::refusal;
 
 struct Case {
   int64_t n;

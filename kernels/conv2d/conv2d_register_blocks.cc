@@ -19,10 +19,6 @@
 namespace skewbench::conv2d {
 namespace {
 
-using lanes::broadcast;
-using lanes::load;
-using lanes::store;
-
 constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 
 // Measured on an AMD EPYC 7003 with AVX2 (host_timings.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the

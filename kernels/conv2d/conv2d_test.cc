@@ -7,14 +7,7 @@
 namespace skewbench::conv2d {
 namespace {
 
-using test_arrays::Guarded;
-using test_arrays::magnitudes;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::same_bits;
-using test_arrays::same_numbers;
-using test_arrays::small_integers;
-using test_arrays::within;
+using namespace test_arrays;
 template <class T>
 using Array = AlignedVector<T>;
 
@@ -75,13 +68,13 @@ TEST(Conv2dRef, GradientsMatchCentralDifferences) {
     Array<double> y(dy.size()), dx(x.size()), dfilter(filter.size()), dbias(bias.size());
     auto loss = [&] {
       run_ref(BasicForward<double>{problem, n, x.data(), filter.data(), bias.data(), y.data()});
-      return test_arrays::dot(y, dy);
+      return dot(y, dy);
     };
     run_ref(BasicBackwardInput<double>{problem, n, dy.data(), filter.data(), dx.data()});
     run_ref(BasicBackwardFilter<double>{problem, n, x.data(), dy.data(), dfilter.data(), dbias.data()});
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, filter, dfilter));
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, bias, dbias));
+    EXPECT_TRUE(gradient_matches(loss, x, dx));
+    EXPECT_TRUE(gradient_matches(loss, filter, dfilter));
+    EXPECT_TRUE(gradient_matches(loss, bias, dbias));
   }
 }
 
@@ -177,8 +170,8 @@ INSTANTIATE_TEST_SUITE_P(Shapes, Conv2dHost, ::testing::ValuesIn(kCases), name_o
 
 std::vector<Case> drawn() {
   std::vector<Case> list;
-  for (int64_t i = 0; i < test_arrays::random_case_count(8, 400); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(8, 400); ++i) {
+    Draw draw(i);
     const int64_t r = draw.from(1, 5), s = draw.from(1, 5), pad = draw.from(0, std::min(r, s) - 1);
     const int64_t h = draw.from(std::max<int64_t>(1, r - 2 * pad), 24), w = draw.from(std::max<int64_t>(1, s - 2 * pad), 24);
     list.push_back({draw.from(1, 5), {h, w, draw.from(1, 40), draw.from(1, 40), r, s, draw.from(1, 3), pad}});

@@ -1,6 +1,5 @@
 #include "kernels/device/queue.h"
 
-#include <algorithm>
 #include <cstring>
 
 namespace skewbench::device {

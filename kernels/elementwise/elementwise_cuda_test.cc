@@ -7,9 +7,7 @@
 namespace skewbench::elementwise {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::refusal;
-using test_arrays::run_version;
+using namespace test_arrays;
 
 constexpr int64_t kCounts[] = {1, 3, 4, 5, 31, 255, 256, 257, 1023, 1024, 1025, 4099};
 constexpr int64_t kIterations[] = {1, 2, 5, 6, 7, 8, 9, 11};  // iterations of a single block, at 256 or 1,024 elements each
@@ -19,14 +17,14 @@ template <class Check>
 void for_sizes(Check check) {
   for (const int64_t count : kCounts)
     for (const int64_t shift : {0, 1}) check(count, shift);
-  const test_arrays::FewBlocks one(1);
+  const FewBlocks one(1);
   for (const int64_t turns : kIterations)
     for (const int64_t elements : {256, 1024}) check(turns * elements - 3, int64_t{0});
 }
 
 // Standard normals with some zeros (the ReLU's kink) and one NaN, which every version must propagate.
 AlignedVector<float> values(int64_t count, uint32_t stream) {
-  auto result = test_arrays::normals<float>(count, stream);
+  auto result = normals<float>(count, stream);
   for (std::size_t i = stream; i < result.size(); i += 7) result[i] = 0;
   if (count > 4) result[4] = std::nanf("");
   return result;
@@ -78,7 +76,7 @@ TEST(ElementwiseCuda, ImageToReal) {
     const int64_t count = pixels * channels;
     std::vector<uint8_t> images(static_cast<std::size_t>(count));
     for (std::size_t i = 0; i < images.size(); ++i) images[i] = static_cast<uint8_t>(i * 89);
-    const auto mean = test_arrays::normals<float>(channels, 6), scale = test_arrays::normals<float>(channels, 7);
+    const auto mean = normals<float>(channels, 6), scale = normals<float>(channels, 7);
     AlignedVector<float> want(images.size());
     run_ref(ImageToReal{pixels, channels, images.data(), mean.data(), scale.data(), want.data()});
     const DeviceArray<uint8_t> in{std::span<const uint8_t>(images)};
@@ -91,7 +89,7 @@ TEST(ElementwiseCuda, ImageToReal) {
   for (const auto& version : image_to_real_versions()) {
     for (const int64_t pixels : {1, 2, 7, 255, 257, 1030})  // with 1030, blocks start in every channel
       for (const int64_t channels : {1, 2, 3, 4, 5, 7}) check(version, pixels, channels);
-    const test_arrays::FewBlocks one(1);
+    const FewBlocks one(1);
     for (const int64_t turns : kIterations)
       for (const int64_t elements : {256, 1024}) check(version, turns * elements - 3, 1), check(version, turns * elements / 3, 3);
   }
@@ -130,7 +128,7 @@ TEST(ElementwiseCuda, CopyChannels) {
   for (const int64_t pixels : {1, 8, 9})
     for (const int64_t channels : {1, 31, 32, 33, 70, 300})
       check(pixels, channels, channels, channels + 5), check(pixels, channels, channels + 3, channels);
-  const test_arrays::FewBlocks one(1);
+  const FewBlocks one(1);
   check(25, 5, 7, 6);
 }
 

@@ -6,10 +6,6 @@ namespace skewbench::evo_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
-using test_arrays::within;
 
 std::vector<Case> all_cases() {
   std::vector<Case> list;
@@ -37,8 +33,8 @@ std::vector<Case> all_cases() {
   list.push_back({{49, 8, 4}, 2, 0, 40});
   for (const int64_t groups : {2, 4, 8}) list.push_back({{49, 8, groups}, 1, 1e4, 1, -1e4});  // each group needs its own pivot
   list.push_back({{64, 8, 2}, 1, 0, 1e-3});                                                   // variance comparable to eps
-  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
-    test_arrays::Draw draw(drawn);
+  for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
+    Draw draw(drawn);
     const int64_t groups = draw.from(1, 6), k = draw.from(0, 1) ? int64_t{1} << draw.from(0, 5) : draw.from(1, 20);
     list.push_back({{draw.from(2, 100), groups * k, groups}, draw.from(1, 3)});
   }
@@ -47,8 +43,7 @@ std::vector<Case> all_cases() {
 
 // --- forward -------------------------------------------------------------------------------------------------------
 
-class EvoNormCudaForward : public ::testing::TestWithParam<device::Version<Forward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, EvoNormCudaForward, ::testing::ValuesIn(forward_versions()), version_name);
+VERSION_SUITE(EvoNormCudaForward, forward_versions());
 
 struct ForwardOnDevice : OnDevice {
   ForwardOnDevice(const Case& at, const Expected& e)
@@ -74,14 +69,12 @@ bool expect_forward(const device::Version<Forward>& version, const Case& at) {
 }
 
 TEST_P(EvoNormCudaForward, AgainstReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : all_cases()) taken += expect_forward(GetParam(), at);
   EXPECT_GE(taken, 25);
 }
 
 TEST_P(EvoNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
-  NEEDS_DEVICE();
   for (const int64_t groups : {2, 8}) {
     const Case at{{100, 8, groups}};  // a group's first element is the pivot of its moments
     Expected e(at);
@@ -96,7 +89,6 @@ TEST_P(EvoNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
 }
 
 TEST_P(EvoNormCudaForward, NanStaysInItsGroupAndTheSigmoidSaturates) {
-  NEEDS_DEVICE();
   const Case at{{49, 32, 2}};
   Expected e(at);
   e.x[100] = std::nanf("");  // channel 4: group 0
@@ -111,8 +103,7 @@ TEST_P(EvoNormCudaForward, NanStaysInItsGroupAndTheSigmoidSaturates) {
 
 // --- backward ------------------------------------------------------------------------------------------------------
 
-class EvoNormCudaBackward : public ::testing::TestWithParam<device::Version<Backward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, EvoNormCudaBackward, ::testing::ValuesIn(backward_versions()), version_name);
+VERSION_SUITE(EvoNormCudaBackward, backward_versions());
 
 struct BackwardOnDevice : OnDevice {
   BackwardOnDevice(const Case& at, const Expected& e)
@@ -137,14 +128,12 @@ bool expect_backward(const device::Version<Backward>& version, const Case& at) {
 }
 
 TEST_P(EvoNormCudaBackward, AgainstReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : all_cases()) taken += expect_backward(GetParam(), at);
   EXPECT_GE(taken, 25);
 }
 
 TEST_P(EvoNormCudaBackward, DxMayAliasDy) {
-  NEEDS_DEVICE();
   const Case at{{21, 16, 4}, 4};
   const Expected e(at);
   const BackwardOnDevice apart(at, e);
@@ -157,7 +146,6 @@ TEST_P(EvoNormCudaBackward, DxMayAliasDy) {
 }
 
 TEST_P(EvoNormCudaBackward, UnrequestedOutputsAreNotWritten) {
-  NEEDS_DEVICE();
   const Case at{{35, 16, 4}, 2};
   const Expected e(at);
   const BackwardOnDevice apart(at, e), other(at, e);

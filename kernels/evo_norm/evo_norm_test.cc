@@ -6,10 +6,6 @@ namespace skewbench::evo_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::Guarded;
-using test_arrays::refusal;
-using test_arrays::same_bits;
-using test_arrays::within;
 
 TEST(EvoNormRef, HandComputed) {
   // Two pixels and two groups of one channel. (0, 2) has mean 1 and variance 2 (divisor 1). (ln 3, ln 3) has variance 0.
@@ -34,14 +30,14 @@ TEST(EvoNormRef, GradientsMatchCentralDifferences) {
         dbeta(gamma.size());
     const auto loss = [&] {
       run_ref(BasicForward<double>{p, n, x.data(), gamma.data(), beta.data(), y.data(), mean.data(), rstd.data()});
-      return test_arrays::dot(y, dy);
+      return dot(y, dy);
     };
     loss();
     run_ref(
         BasicBackward<double>{p, n, x.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dgamma.data(), dbeta.data()});
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, gamma, dgamma));
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, beta, dbeta));
+    EXPECT_TRUE(gradient_matches(loss, x, dx));
+    EXPECT_TRUE(gradient_matches(loss, gamma, dgamma));
+    EXPECT_TRUE(gradient_matches(loss, beta, dbeta));
   }
 }
 

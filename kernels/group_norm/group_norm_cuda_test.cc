@@ -6,10 +6,6 @@ namespace skewbench::group_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::FewBlocks;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
 
 // Covers c / groups of 1 and 4 with pixel counts at the boundaries of a lane, warp and thread row; pack counts that are not powers of two;
 // more channels than a warp or block has columns; and more elements than a block has threads.
@@ -40,8 +36,8 @@ std::vector<Case> all_cases() {
   }
   all.push_back({problem(64, 8, 2), 1, 0, 1e-3});  // variance comparable to eps
   all.push_back({problem(64, 6, 2), 1, 0, 1e-3});
-  for (int64_t drawn = 0; drawn < test_arrays::random_case_count(4, 200); ++drawn) {
-    test_arrays::Draw draw(drawn);
+  for (int64_t drawn = 0; drawn < random_case_count(4, 200); ++drawn) {
+    Draw draw(drawn);
     const int64_t groups = draw.from(1, 5), k = draw.from(0, 1) ? 4 * draw.from(1, 40) : draw.from(1, 150);
     all.push_back({problem(draw.from(1, 300 / groups), groups * k, groups, static_cast<int>(draw.from(0, 7))), draw.from(1, 3)});
   }
@@ -50,8 +46,7 @@ std::vector<Case> all_cases() {
 
 // --- forward -------------------------------------------------------------------------------------------------------
 
-class GroupNormCudaForward : public ::testing::TestWithParam<device::Version<Forward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, GroupNormCudaForward, ::testing::ValuesIn(forward_versions()), version_name);
+VERSION_SUITE(GroupNormCudaForward, forward_versions());
 
 struct ForwardOnDevice : OnDevice {
   ForwardOnDevice(const Case& at, const Expected& e)
@@ -73,14 +68,12 @@ bool expect_forward(const device::Version<Forward>& version, const Case& at) {
 }
 
 TEST_P(GroupNormCudaForward, AgainstReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : all_cases()) taken += expect_forward(GetParam(), at);
   EXPECT_GE(taken, 30);
 }
 
 TEST_P(GroupNormCudaForward, AConstantGivesTheShift) {
-  NEEDS_DEVICE();
   for (const int64_t c : {6, 16}) {
     const Case at{problem(300, c, 2)};
     Expected e(at);
@@ -96,7 +89,6 @@ TEST_P(GroupNormCudaForward, AConstantGivesTheShift) {
 }
 
 TEST_P(GroupNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
-  NEEDS_DEVICE();
   const Case at{problem(400, 16, 2)};  // a group's first element is the pivot of its moments
   Expected e(at);
   e.x[0] = 1e4f, e.x[8] = -1e4f;
@@ -109,7 +101,6 @@ TEST_P(GroupNormCudaForward, AnOutlierAsFirstElementDoesNoHarm) {
 }
 
 TEST_P(GroupNormCudaForward, NanStaysInItsGroupAndPassesTheRelu) {
-  NEEDS_DEVICE();
   const Case at{problem(49, 32, 2, 3)};
   Expected e(at);
   e.x[100] = std::nanf("");  // channel 4: group 0
@@ -121,7 +112,6 @@ TEST_P(GroupNormCudaForward, NanStaysInItsGroupAndPassesTheRelu) {
 }
 
 TEST_P(GroupNormCudaForward, InPlaceAndDeterministic) {
-  NEEDS_DEVICE();
   const Case at{problem(150, 24, 2, 7), 2};
   const Expected e(at);
   const ForwardOnDevice apart(at, e), again(at, e);
@@ -145,8 +135,7 @@ TEST_P(GroupNormCudaForward, InPlaceAndDeterministic) {
 
 // --- backward ------------------------------------------------------------------------------------------------------
 
-class GroupNormCudaBackward : public ::testing::TestWithParam<device::Version<Backward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, GroupNormCudaBackward, ::testing::ValuesIn(backward_versions()), version_name);
+VERSION_SUITE(GroupNormCudaBackward, backward_versions());
 
 struct BackwardOnDevice : OnDevice {
   BackwardOnDevice(const Case& at, const Expected& e)
@@ -168,25 +157,22 @@ bool expect_backward(const device::Version<Backward>& version, const Case& at) {
 }
 
 TEST_P(GroupNormCudaBackward, AgainstReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : all_cases()) taken += expect_backward(GetParam(), at);
   EXPECT_GE(taken, 30);
 }
 
 TEST_P(GroupNormCudaBackward, SumsOfIntegersAreExact) {
-  NEEDS_DEVICE();
   const Case at{problem(123, 24, 2, 3), 3};
   Expected e(at);
-  e.dy = test_arrays::small_integers<float>(at.size(), 9, 1);
+  e.dy = small_integers<float>(at.size(), 9, 1);
   e.compute(at);
   const BackwardOnDevice on(at, e);
   on.run(GetParam());
-  EXPECT_TRUE(test_arrays::same_numbers(on.get(on.a.dbeta), e.dbeta));
+  EXPECT_TRUE(same_numbers(on.get(on.a.dbeta), e.dbeta));
 }
 
 TEST_P(GroupNormCudaBackward, InPlaceAndDeterministic) {
-  NEEDS_DEVICE();
   for (const int flags : {1, 3, 5, 7}) {
     const Case at{problem(35, 24, 2, flags), 2};
     const Expected e(at);
@@ -209,7 +195,6 @@ TEST_P(GroupNormCudaBackward, InPlaceAndDeterministic) {
 }
 
 TEST_P(GroupNormCudaBackward, UnrequestedOutputsAreNotWritten) {
-  NEEDS_DEVICE();
   const Case at{problem(35, 24, 2, 7), 2};
   const Expected e(at);
   const BackwardOnDevice apart(at, e), other(at, e);
@@ -224,7 +209,6 @@ TEST_P(GroupNormCudaBackward, UnrequestedOutputsAreNotWritten) {
 }
 
 TEST_P(GroupNormCudaBackward, NanStaysInItsGroup) {
-  NEEDS_DEVICE();
   const Case at{problem(49, 32, 2, 1)};
   Expected e(at);
   e.dy[100] = std::nanf("");  // channel 4: group 0

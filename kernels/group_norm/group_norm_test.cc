@@ -6,8 +6,6 @@ namespace skewbench::group_norm {
 namespace {
 
 using namespace cases;
-using test_arrays::Guarded;
-using test_arrays::same_bits;
 
 TEST(GroupNorm, HandComputed) {
   // One pixel, two groups of two channels: (1, 3) -> mean 2, variance 1; (10, 10) -> variance 0.
@@ -30,15 +28,15 @@ TEST(GroupNorm, GradientsMatchCentralDifferences) {
     Doubles y(36), mean(4), rstd(4), dx(36), dresidual(36), dgamma(6), dbeta(6);
     const auto loss = [&] {
       run_ref(BasicForward<double>{p, 2, x.data(), gamma.data(), beta.data(), residual.data(), y.data(), mean.data(), rstd.data()});
-      return test_arrays::dot(y, dy);
+      return dot(y, dy);
     };
     loss();
     run_ref(BasicBackward<double>{p, 2, x.data(), y.data(), dy.data(), gamma.data(), mean.data(), rstd.data(), dx.data(), dresidual.data(),
                                   dgamma.data(), dbeta.data()});
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx)) << flags;
-    EXPECT_TRUE(!p.add || test_arrays::gradient_matches(loss, residual, dresidual)) << flags;
-    EXPECT_TRUE(!p.affine || test_arrays::gradient_matches(loss, gamma, dgamma)) << flags;
-    EXPECT_TRUE(!p.affine || test_arrays::gradient_matches(loss, beta, dbeta)) << flags;
+    EXPECT_TRUE(gradient_matches(loss, x, dx)) << flags;
+    EXPECT_TRUE(!p.add || gradient_matches(loss, residual, dresidual)) << flags;
+    EXPECT_TRUE(!p.affine || gradient_matches(loss, gamma, dgamma)) << flags;
+    EXPECT_TRUE(!p.affine || gradient_matches(loss, beta, dbeta)) << flags;
   }
 }
 

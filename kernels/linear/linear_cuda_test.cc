@@ -8,7 +8,6 @@ namespace skewbench::linear {
 namespace {
 
 using namespace product_tests;
-using test_arrays::refusal;
 
 struct Case {
   int64_t n, c, k;

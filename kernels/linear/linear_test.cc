@@ -5,14 +5,7 @@
 namespace skewbench::linear {
 namespace {
 
-using test_arrays::Guarded;
-using test_arrays::magnitudes;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::same_bits;
-using test_arrays::same_numbers;
-using test_arrays::small_integers;
-using test_arrays::within;
+using namespace test_arrays;
 template <class T>
 using Array = AlignedVector<T>;
 
@@ -39,13 +32,13 @@ TEST(LinearRef, GradientsMatchCentralDifferences) {
   Array<double> y(dy.size()), dx(x.size()), dweights(15), dbias(3);
   auto loss = [&] {
     run_ref(BasicForward<double>{problem, n, x.data(), weights.data(), bias.data(), y.data()});
-    return test_arrays::dot(y, dy);
+    return dot(y, dy);
   };
   run_ref(BasicBackwardInput<double>{problem, n, dy.data(), weights.data(), dx.data()});
   run_ref(BasicBackwardWeights<double>{problem, n, x.data(), dy.data(), dweights.data(), dbias.data()});
-  EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
-  EXPECT_TRUE(test_arrays::gradient_matches(loss, weights, dweights));
-  EXPECT_TRUE(test_arrays::gradient_matches(loss, bias, dbias));
+  EXPECT_TRUE(gradient_matches(loss, x, dx));
+  EXPECT_TRUE(gradient_matches(loss, weights, dweights));
+  EXPECT_TRUE(gradient_matches(loss, bias, dbias));
 }
 
 struct Case {

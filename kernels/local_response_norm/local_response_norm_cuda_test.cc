@@ -7,14 +7,7 @@
 namespace skewbench::local_response_norm {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::magnitudes;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
-using test_arrays::within;
+using namespace test_arrays;
 using Floats = AlignedVector<float>;
 
 constexpr auto kAcross = Form::across_channels, kWithin = Form::within_channel;
@@ -30,8 +23,8 @@ std::vector<Problem> problems() {
       for (const Form form : {kAcross, kWithin}) list.push_back({h, w, c, size, 0.7f, 0.75f, form});
   for (const float beta : {0.5f, 1.0f, 2.0f})
     for (const Form form : {kAcross, kWithin}) list.push_back({3, 3, 8, 3, 0.7f, beta, form});
-  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
+    Draw draw(i);
     list.push_back(
         {draw.from(1, 9), draw.from(1, 9), draw.from(1, 24), 2 * draw.from(0, 4) + 1, 0.9f, 0.75f, draw.from(0, 1) ? kAcross : kWithin});
   }
@@ -91,13 +84,10 @@ Floats reference(const Problem& p, const Floats& x, const Result& forward, const
   return dx;
 }
 
-class ResponseNormCudaForward : public ::testing::TestWithParam<device::Version<Forward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, ResponseNormCudaForward, ::testing::ValuesIn(forward_versions()), version_name);
-class ResponseNormCudaBackward : public ::testing::TestWithParam<device::Version<Backward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, ResponseNormCudaBackward, ::testing::ValuesIn(backward_versions()), version_name);
+VERSION_SUITE(ResponseNormCudaForward, forward_versions());
+VERSION_SUITE(ResponseNormCudaBackward, backward_versions());
 
 TEST_P(ResponseNormCudaForward, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Problem& p : problems()) {
     SCOPED_TRACE(text(p));
@@ -117,10 +107,9 @@ TEST_P(ResponseNormCudaForward, EqualsTheReference) {
 
 // alpha per element is 1: scales are integers.
 TEST_P(ResponseNormCudaForward, ScalesOfIntegersAreExact) {
-  NEEDS_DEVICE();
   for (const Problem& p :
        {Problem{3, 4, 8, 3, 3.0f, 0.75f, kAcross}, {3, 4, 8, 3, 9.0f, 0.75f, kWithin}, {2, 3, 8, 5, 5.0f, 0.75f, kAcross}}) {
-    const auto x = test_arrays::small_integers<float>(size_of(p), 9, 2);
+    const auto x = small_integers<float>(size_of(p), 9, 2);
     Result got;
     ASSERT_TRUE(run(GetParam(), p, x, got));
     EXPECT_TRUE(same_bits(got.scale, reference(p, x).scale)) << text(p);
@@ -128,7 +117,6 @@ TEST_P(ResponseNormCudaForward, ScalesOfIntegersAreExact) {
 }
 
 TEST_P(ResponseNormCudaBackward, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Problem& p : problems()) {
     SCOPED_TRACE(text(p));

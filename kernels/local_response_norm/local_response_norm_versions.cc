@@ -1,7 +1,5 @@
 #include "kernels/local_response_norm/local_response_norm.h"
 
-#include <algorithm>
-
 #include "kernels/device/choice.h"
 
 namespace skewbench::local_response_norm {

@@ -7,11 +7,7 @@
 namespace skewbench::mix {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::version_name;
+using namespace test_arrays;
 
 template <class T>
 ::testing::AssertionResult same_bytes(const std::vector<T>& got, std::span<const T> want) {
@@ -81,8 +77,8 @@ std::vector<Case> cases() {
   list.push_back({130, 21, {1}, 1, 0, 3});       // out aliases an input of the first launch,
   list.push_back({130, 21, {1}, 1, 0, 100});     // of the second,
   list.push_back({130, 21, {2, 1}, 1, 0, 129});  // and of the last
-  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
+    Draw draw(i);
     list.push_back({draw.from(1, 20), draw.from(1, 600), {draw.from(1, 2), draw.from(1, 3)}, draw.from(1, 2), draw.from(0, 1)});
   }
   return list;
@@ -98,20 +94,12 @@ void expect_reference(const device::Version<Mix<T>>& version) {
   EXPECT_GT(taken, 30);
 }
 
-class MixCudaFloat : public ::testing::TestWithParam<device::Version<Mix<float>>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, MixCudaFloat, ::testing::ValuesIn(mix_versions<float>()), version_name);
-class MixCudaDouble : public ::testing::TestWithParam<device::Version<Mix<double>>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, MixCudaDouble, ::testing::ValuesIn(mix_versions<double>()), version_name);
+VERSION_SUITE(MixCudaFloat, mix_versions<float>());
+VERSION_SUITE(MixCudaDouble, mix_versions<double>());
 
-TEST_P(MixCudaFloat, EqualsTheReferenceToTheBit) {
-  NEEDS_DEVICE();
-  expect_reference(GetParam());
-}
+TEST_P(MixCudaFloat, EqualsTheReferenceToTheBit) { expect_reference(GetParam()); }
 
-TEST_P(MixCudaDouble, EqualsTheReferenceToTheBit) {
-  NEEDS_DEVICE();
-  expect_reference(GetParam());
-}
+TEST_P(MixCudaDouble, EqualsTheReferenceToTheBit) { expect_reference(GetParam()); }
 
 TEST(MixCudaCalls, AcceptsEmptyVectors) {
   NEEDS_DEVICE();

@@ -7,16 +7,7 @@
 namespace skewbench::pooling {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::magnitudes;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::same_numbers;
-using test_arrays::small_integers;
-using test_arrays::version_name;
-using test_arrays::within;
+using namespace test_arrays;
 using Floats = AlignedVector<float>;
 using Bytes = std::vector<uint8_t>;
 
@@ -52,8 +43,8 @@ std::vector<Case> cases() {
                                    {1, 9, 9, 3},
                                    {1, 8, 12, 2}})
     result.push_back({n, {Kind::global_average, h, w, c, 99, 0, 50, true}});  // the window is ignored
-  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
+    Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), least = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
     result.push_back(
@@ -117,13 +108,10 @@ bool run(const device::Version<Backward>& version, const Case& at, const Floats&
   return true;
 }
 
-class PoolingCudaForward : public ::testing::TestWithParam<device::Version<Forward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, PoolingCudaForward, ::testing::ValuesIn(forward_versions()), version_name);
-class PoolingCudaBackward : public ::testing::TestWithParam<device::Version<Backward>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, PoolingCudaBackward, ::testing::ValuesIn(backward_versions()), version_name);
+VERSION_SUITE(PoolingCudaForward, forward_versions());
+VERSION_SUITE(PoolingCudaBackward, backward_versions());
 
 TEST_P(PoolingCudaForward, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : cases()) {
     SCOPED_TRACE(text(at));
@@ -147,7 +135,6 @@ TEST_P(PoolingCudaForward, EqualsTheReference) {
 }
 
 TEST_P(PoolingCudaBackward, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Case& at : cases()) {
     SCOPED_TRACE(text(at));

@@ -5,13 +5,7 @@
 namespace skewbench::pooling {
 namespace {
 
-using test_arrays::Guarded;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::same_bits;
-using test_arrays::same_numbers;
-using test_arrays::small_integers;
-using test_arrays::within;
+using namespace test_arrays;
 template <class T>
 using Array = AlignedVector<T>;
 
@@ -70,11 +64,11 @@ TEST(PoolingRef, GradientsMatchCentralDifferences) {
     Array<uint8_t> winner(y.size());
     auto loss = [&] {
       run_ref(BasicForward<double>{problem, 2, x.data(), y.data(), winner.data()});
-      return test_arrays::dot(y, dy);
+      return dot(y, dy);
     };
     loss();
     run_ref(BasicBackward<double>{problem, 2, dy.data(), winner.data(), dx.data()});
-    EXPECT_TRUE(test_arrays::gradient_matches(loss, x, dx));
+    EXPECT_TRUE(gradient_matches(loss, x, dx));
   }
 }
 
@@ -117,8 +111,8 @@ INSTANTIATE_TEST_SUITE_P(Shapes, PoolingHost, ::testing::ValuesIn(cases()), name
 
 std::vector<Case> drawn() {
   std::vector<Case> list;
-  for (int64_t i = 0; i < test_arrays::random_case_count(8, 400); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(8, 400); ++i) {
+    Draw draw(i);
     const int64_t window = draw.from(1, 5), pad = draw.from(0, (window - 1) / 2), smallest = std::max<int64_t>(1, window - 2 * pad);
     const Kind kind = draw.from(0, 1) == 0 ? Kind::max : Kind::average;
     list.push_back(
@@ -181,11 +175,11 @@ TEST_P(PoolingHost, WithinBoundAndDeterministic) {
   const Outputs got = host_outputs(GetParam(), x, dy, 0), again = host_outputs(GetParam(), x, dy, 1),
                 want = reference_outputs(GetParam(), x, dy);
   // The magnitude of dx is |dy| routed through the argmax of the original x.
-  Outputs magnitude = reference_outputs(GetParam(), test_arrays::magnitudes(x), test_arrays::magnitudes(dy));
+  Outputs magnitude = reference_outputs(GetParam(), magnitudes(x), magnitudes(dy));
   if (problem.kind == kMax) {
     EXPECT_TRUE(same_bits(got.y.span(), want.y.span()));
     EXPECT_TRUE(same_bytes(got.winner, want.winner));
-    run_ref(Backward{problem, n, test_arrays::magnitudes(dy).data(), want.winner.span().data(), magnitude.dx.data()});
+    run_ref(Backward{problem, n, magnitudes(dy).data(), want.winner.span().data(), magnitude.dx.data()});
   }
   EXPECT_TRUE(within(got.y.span(), want.y.span(), magnitude.y.span()));
   EXPECT_TRUE(within(got.dx.span(), want.dx.span(), magnitude.dx.span()));

@@ -6,10 +6,7 @@
 namespace skewbench::device {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::ExactInput;
-using test_arrays::normals;
-using test_arrays::same_bits;
+using namespace test_arrays;
 using Array = AlignedVector<float>;
 
 std::size_t at(int64_t i) { return static_cast<std::size_t>(i); }

@@ -1,5 +1,4 @@
 // Tests top-k, random-k and significance selection, exact gather and scatter, validation of received indices, and host against reference.
-#include <numeric>
 
 #include "kernels/quantize/test_values.h"
 

@@ -262,9 +262,8 @@ template <class Implementation, class Make>
 
 /// Fixture that runs on every CUDA version of an operation. Skips without a device.
 template <class Arguments>
-class CudaTest : public testing::TestWithParam<device::Version<Arguments>> {
+class CudaTest : public test_arrays::VersionTest<device::Version<Arguments>> {
  protected:
-  void SetUp() override { NEEDS_DEVICE(); }
   /// Compares with the reference unless the version rejects the problem.
   template <class Make>
   void expect_reference_if_supported(Make make) {

@@ -7,12 +7,7 @@
 namespace skewbench::sgd {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
+using namespace test_arrays;
 using Floats = AlignedVector<float>;
 
 Layout layout_of(std::vector<int64_t> lengths, std::vector<int64_t> statistics) {
@@ -58,8 +53,7 @@ Inputs draw(const Layout& layout) {
   return in;
 }
 
-class SgdCuda : public ::testing::TestWithParam<device::Version<Step>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, SgdCuda, ::testing::ValuesIn(step_versions()), version_name);
+VERSION_SUITE(SgdCuda, step_versions());
 
 void expect_reference(const device::Version<Step>& version, const Layout& layout, const Options& options, bool has_momentum, bool updates,
                       bool is_in_place, bool is_adam = false, bool updates_second = true) {
@@ -95,7 +89,6 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
 }
 
 TEST_P(SgdCuda, EqualsTheReferenceToTheBit) {
-  NEEDS_DEVICE();
   for (const Layout& layout : layouts())
     for (int flags = 0; flags < 32; ++flags) {
       const bool has_momentum = flags & 1, is_nesterov = flags & 2, updates = flags & 4, is_frozen = flags & 8, is_in_place = flags & 16;
@@ -104,7 +97,6 @@ TEST_P(SgdCuda, EqualsTheReferenceToTheBit) {
 }
 
 TEST_P(SgdCuda, AdamEqualsTheReferenceToTheBit) {
-  NEEDS_DEVICE();
   for (const Layout& layout : layouts())
     for (int flags = 0; flags < 8; ++flags) {
       Options options{.lr = 0.13, .weight_decay = 0.01, .statistic_momentum = 0.3, .dampened = (flags & 4) != 0};
@@ -114,15 +106,13 @@ TEST_P(SgdCuda, AdamEqualsTheReferenceToTheBit) {
 }
 
 TEST_P(SgdCuda, MomentumZeroTouchesNoBufferAndNothingDecaysAtZero) {
-  NEEDS_DEVICE();
   expect_reference(GetParam(), layouts()[3], {0.13, 0, 0.01, true, 0.3, false}, true, true, false);
   expect_reference(GetParam(), layouts()[3], {0.13, 0.5, 0, false, 1, false}, true, true, false);
 }
 
 TEST_P(SgdCuda, RandomLayouts) {
-  NEEDS_DEVICE();
-  for (int64_t i = 0; i < test_arrays::random_case_count(3, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(3, 200); ++i) {
+    Draw draw(i);
     std::vector<int64_t> lengths, statistics;
     for (int64_t count = draw.from(1, 9); count > 0; --count) lengths.push_back(draw.from(1, draw.from(0, 3) == 0 ? 3000 : 60));
     for (int64_t count = draw.from(0, 3); count > 0; --count) statistics.push_back(draw.from(1, 70));

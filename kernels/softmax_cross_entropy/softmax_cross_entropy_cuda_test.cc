@@ -9,13 +9,7 @@
 namespace skewbench::softmax_cross_entropy {
 namespace {
 
-using test_arrays::DeviceArray;
-using test_arrays::normals;
-using test_arrays::refusal;
-using test_arrays::run_version;
-using test_arrays::same_bits;
-using test_arrays::version_name;
-using test_arrays::within;
+using namespace test_arrays;
 using Floats = AlignedVector<float>;
 using Labels = std::vector<int32_t>;
 
@@ -34,8 +28,8 @@ std::vector<Shape> shapes() {
     result.push_back({1, 128 * registers + 20});
     result.push_back({1, 128 * registers + 128});
   }
-  for (int64_t i = 0; i < test_arrays::random_case_count(4, 200); ++i) {
-    test_arrays::Draw draw(i);
+  for (int64_t i = 0; i < random_case_count(4, 200); ++i) {
+    Draw draw(i);
     result.push_back({draw.from(1, 20), draw.from(1, 150)});
   }
   return result;
@@ -139,13 +133,10 @@ Magnitudes magnitudes_of(const Inputs& in, bool is_weighted, const Outputs& want
   return result;
 }
 
-class LossAndGradientCuda : public ::testing::TestWithParam<device::Version<LossAndGradient>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, LossAndGradientCuda, ::testing::ValuesIn(loss_and_gradient_versions()), version_name);
-class EvaluateCuda : public ::testing::TestWithParam<device::Version<Evaluate>> {};
-INSTANTIATE_TEST_SUITE_P(Versions, EvaluateCuda, ::testing::ValuesIn(evaluate_versions()), version_name);
+VERSION_SUITE(LossAndGradientCuda, loss_and_gradient_versions());
+VERSION_SUITE(EvaluateCuda, evaluate_versions());
 
 TEST_P(LossAndGradientCuda, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Shape shape : shapes()) {
     SCOPED_TRACE(fmt::format("{} samples of {} classes", shape.n, shape.classes));
@@ -173,7 +164,6 @@ TEST_P(LossAndGradientCuda, EqualsTheReference) {
 }
 
 TEST_P(EvaluateCuda, EqualsTheReference) {
-  NEEDS_DEVICE();
   int taken = 0;
   for (const Shape shape : shapes()) {
     SCOPED_TRACE(fmt::format("{} samples of {} classes", shape.n, shape.classes));
@@ -194,7 +184,6 @@ TEST_P(EvaluateCuda, EqualsTheReference) {
 
 // With equal logits and 2^k classes, every exponential is 1, every quotient is exact, and the logarithm is k ln 2.
 TEST_P(LossAndGradientCuda, IsExactForEqualLogits) {
-  NEEDS_DEVICE();
   for (const int64_t classes : {1, 4, 32, 128, 1024}) {
     Inputs in = draw({3, classes}, 1);
     in.logits.assign(in.logits.size(), -1000.25f);
@@ -210,7 +199,6 @@ TEST_P(LossAndGradientCuda, IsExactForEqualLogits) {
 }
 
 TEST_P(EvaluateCuda, IsExactForEqualLogits) {
-  NEEDS_DEVICE();
   for (const int64_t classes : {4, 32, 128, 1024}) {
     Evaluation got;
     ASSERT_TRUE(run(GetParam(), {3, classes, Floats(static_cast<std::size_t>(3 * classes), -1000.25f), {}, {0, 1, 2}}, got));
@@ -220,7 +208,6 @@ TEST_P(EvaluateCuda, IsExactForEqualLogits) {
 }
 
 TEST_P(LossAndGradientCuda, NanInfinityAndInvalidLabelsAreVisible) {
-  NEEDS_DEVICE();
   for (const int64_t classes : {4, 40}) {
     Inputs in = draw({7, classes}, 1);
     const auto c = static_cast<std::size_t>(classes);
@@ -256,7 +243,6 @@ Evaluation evaluation_after(const device::Version<Evaluate>& version, int64_t cl
 }
 
 TEST_P(EvaluateCuda, TiesGoToTheLowestClassAndNanIsWrong) {
-  NEEDS_DEVICE();
   for (const int64_t classes : {4, 68, 1024}) {
     const auto correct = [&](auto change) { return evaluation_after(GetParam(), classes, change).correct; };
     const auto loss_sum = [&](auto change) { return evaluation_after(GetParam(), classes, change).loss_sum; };
@@ -278,7 +264,6 @@ TEST_P(EvaluateCuda, TiesGoToTheLowestClassAndNanIsWrong) {
 }
 
 TEST_P(EvaluateCuda, TopFive) {
-  NEEDS_DEVICE();
   for (const int64_t classes : {4, 8, 68, 1024}) {
     const auto top = [&](auto change) { return evaluation_after(GetParam(), classes, change).correct_top5; };
     const auto none = classes > 5 ? 0 : 32;  // with four classes, every label is in the top five

@@ -79,6 +79,18 @@ class DeviceArray {
 /// Name generator for INSTANTIATE_TEST_SUITE_P over an operation's versions.
 inline constexpr auto version_name = [](const auto& info) { return fmt::format("v{}_{}", info.param.number, info.param.idea); };
 
+/// Fixture for tests that run on every version of an operation. Skips without a device.
+template <class Version>
+class VersionTest : public ::testing::TestWithParam<Version> {
+ protected:
+  void SetUp() override { NEEDS_DEVICE(); }
+};
+
+/// Declares `suite`, whose TEST_Ps run once for each of `versions`.
+#define VERSION_SUITE(suite, versions)                                                  \
+  using suite = test_arrays::VersionTest<std::remove_cvref_t<decltype((versions)[0])>>; \
+  INSTANTIATE_TEST_SUITE_P(Versions, suite, ::testing::ValuesIn(versions), test_arrays::version_name)
+
 /// An input that exactly fills its allocation, so that kernels/cuda_on_cpu and compute-sanitizer detect out-of-bounds reads. Reads of a
 /// DeviceArray's guards go unnoticed.
 template <class T>

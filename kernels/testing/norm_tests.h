@@ -8,7 +8,7 @@
 
 namespace skewbench::norm_tests {
 
-using test_arrays::normals;
+using namespace test_arrays;
 using Floats = AlignedVector<float>;
 using Doubles = AlignedVector<double>;
 

@@ -7,7 +7,6 @@
 // Vepakomma, Gupta, Swedish, Raskar, "Split learning for health", arXiv 1812.00564. THE PAPER WAS NOT AVAILABLE, so this is the vanilla
 // form as others describe it. We also pass on the first layers' optimiser state and running statistics. A step therefore equals n ordinary
 // steps of the whole network, one per worker. The server has a shard too, and its own turn sends nothing.
-#include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/network.h"

@@ -1,7 +1,6 @@
 // Tests of the papers' networks, which are too large to check tensor by tensor, and of layers that depend on the position in the run.
 #include "bench/train/models/network.h"
 #include "bench/train/models/network_cases.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 namespace {

@@ -5,11 +5,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cmath>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <memory>
 #include <numeric>
 #include <type_traits>
 
@@ -271,9 +269,9 @@ Past Checkpoints::read(const StateTable& state) {
       program != identity_.program ? saved_data != data ? "the program and the data have" : "the program has" : "the data have";
   const bool is_same = program == identity_.program && saved_data == data;
   REQUIRE(is_same || rules_.if_changed != IfChanged::refuse,
-          "{} changed since {} was written; pass --if-changed go-on to use it anyway, or --if-changed begin-anew to discard it", changed,
+          "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to discard it", changed,
           path);
-  if (!is_same && rules_.if_changed == IfChanged::begin_anew) return past;
+  if (!is_same && rules_.if_changed == IfChanged::restart) return past;
   stream.transfer(past.history);
   stream.transfer(past.costs);
   stream.transfer(past.rows);

@@ -15,7 +15,7 @@
 namespace skewbench::train {
 
 /// Policy for a checkpoint that was written by a different program or with different data.
-enum class IfChanged { refuse, go_on, begin_anew };
+enum class IfChanged { refuse, resume, restart };
 
 struct CheckpointRules {
   double seconds = 600;  ///< interval between checkpoints; 0 means only on request

@@ -160,15 +160,15 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   const Checkpoints::Identity other_program{kIdentity.case_string, "another", kIdentity.data},
       other_case{"b", kIdentity.program, kIdentity.data};
   EXPECT_NE(why(other_case).find("belongs to case a case, not b; move it away"), std::string::npos) << why(other_case);
-  EXPECT_NE(why(other_case, IfChanged::go_on), "") << "no option accepts another case's state";
+  EXPECT_NE(why(other_case, IfChanged::resume), "") << "no option accepts another case's state";
   EXPECT_NE(why(other_data).find("the data have changed since"), std::string::npos) << why(other_data);
   EXPECT_NE(why(other_program).find("the program has changed since"), std::string::npos) << why(other_program);
   state.set(-1);
-  const Past past = checkpoints(world_, other_data, IfChanged::go_on).read(state.state);
+  const Past past = checkpoints(world_, other_data, IfChanged::resume).read(state.state);
   EXPECT_EQ(past.costs.step, 3);
   EXPECT_NE(past.history.find("the data have changed"), std::string::npos) << past.history;
   state.expect(3);
-  EXPECT_EQ(checkpoints(world_, other_program, IfChanged::begin_anew).read(state.state).costs.step, 0);
+  EXPECT_EQ(checkpoints(world_, other_program, IfChanged::restart).read(state.state).costs.step, 0);
 }
 
 TEST_F(CheckpointTest, AFullDiskKeepsEarlierCheckpoints) {

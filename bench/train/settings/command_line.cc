@@ -22,8 +22,7 @@ const OptionGroup kExecution = {
      {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},
      {"preflight", "false", "Check that all ranks have the same program and data and that the disk has room, then time the exchange."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
-     {"if-changed", "refuse",
-      "Action if the program or data changed since the checkpoint: refuse | go-on (resume) | begin-anew (restart)."}}};
+     {"if-changed", "refuse", "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
 
 const OptionGroup kOutput = {
     "Case and result",
@@ -79,7 +78,6 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
 }
 
 std::string help_text(bool all) {
-  constexpr std::size_t kIndent = 21, kWidth = 80;
   std::string text = "Trains one case and writes its result file. Defaults are in brackets.\n\n";
   for (const OptionGroup& group : case_options_and({kExecution, kOutput, kQueries})) {
     if (all || std::ranges::any_of(group.options, &Option::is_common)) text += group.title + ":\n";
@@ -87,12 +85,7 @@ std::string help_text(bool all) {
       if (!all && !option.is_common) continue;
       std::string help = all ? option.help : option.help.substr(0, (option.help + " ").find(". ") + 1);
       if (!option.default_value.empty() && option.default_value != "false") help += " [" + option.default_value + "]";
-      text += fmt::format("{:<{}}", "  --" + option.name, kIndent);
-      for (const std::string& word : split_at(' ', help)) {
-        if (text.size() - text.rfind('\n') + word.size() > kWidth) text += "\n" + std::string(kIndent, ' ');
-        text += " " + word;
-      }
-      text += "\n";
+      text += two_columns("  --" + option.name, help, 22);
     }
   }
   return text;
@@ -182,7 +175,11 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.threads = static_cast<int>(threads);
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}", given["checkpoint-every"]);
-  const std::vector<std::string> actions = {"refuse", "go-on", "begin-anew"};  // in the order of IfChanged
+  if (const std::string old = given["if-changed"]; old == "go-on" || old == "begin-anew") {
+    given["if-changed"] = old == "go-on" ? "resume" : "restart";
+    line.remark = fmt::format("--if-changed {} is now called {}", old, given["if-changed"]);
+  }
+  const std::vector<std::string> actions = {"refuse", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);
   line.checkpoints.if_changed = static_cast<IfChanged>(action - actions.begin());

@@ -13,6 +13,7 @@ struct CommandLine {
   int threads = 1;
   bool preflight = false;
   CheckpointRules checkpoints;
+  std::string remark;                ///< a notice about a renamed value, or empty
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
 };
 
