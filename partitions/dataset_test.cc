@@ -8,8 +8,9 @@
 #include <map>
 
 #include "kernels/base/compare.h"
+#include "kernels/testing/temporary_folder.h"
+#include "kernels/testing/test_arrays.h"
 #include "partitions/loaders.h"
-#include "partitions/temporary_folder.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -23,8 +24,7 @@ std::string gzip(const std::string& bytes) {
   const gzFile file = gzopen(folder.path("x").c_str(), "wb");
   gzwrite(file, bytes.data(), static_cast<unsigned>(bytes.size()));
   gzclose(file);
-  std::ifstream stream(folder.path("x"), std::ios::binary);
-  return {std::istreambuf_iterator<char>(stream), {}};
+  return file_bytes(folder.path("x"));
 }
 
 std::string idx_images(uint32_t count, uint32_t side = 28) {
@@ -96,7 +96,7 @@ TEST(FashionMnist, RejectsEachBadFileWithItsName) {
     TemporaryFolder folder;
     write_idx(folder);
     const std::string path = folder.write(bad.name, bad.bytes);
-    const std::string message = error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); });
+    const std::string message = refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); });
     EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; got: " << message;
     EXPECT_NE(message.find(path), std::string::npos) << message;
     EXPECT_EQ(message.find('\n'), std::string::npos) << message;
@@ -107,10 +107,10 @@ TEST(FashionMnist, RejectsMissingFiles) {
   TemporaryFolder folder;
   write_idx(folder);
   std::filesystem::remove(folder.path("train-labels-idx1-ubyte.gz"));
-  EXPECT_EQ(error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); }), folder.path("train-labels-idx1-ubyte") + " is missing");
+  EXPECT_EQ(refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); }), folder.path("train-labels-idx1-ubyte") + " is missing");
   std::filesystem::create_directory(folder.path("train-labels-idx1-ubyte"));
-  EXPECT_NE(error_of([&] { load_dataset("fashion_mnist", folder.path(), 1); }).find("is not a file"), std::string::npos);
-  EXPECT_NE(error_of([&] { load_dataset("fashion_mnist", folder.path("nowhere"), 1); }).find("nowhere"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("fashion_mnist", folder.path(), 1); }).find("is not a file"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("fashion_mnist", folder.path("nowhere"), 1); }).find("nowhere"), std::string::npos);
 }
 
 // The published files themselves (Debian's dataset-fashion-mnist).
@@ -193,16 +193,16 @@ TEST(Cifar10, RejectsEachBadFileWithItsName) {
     TemporaryFolder folder;
     write_cifar(folder);
     const std::string path = folder.write(bad.name, bad.bytes);
-    const std::string message = error_of([&] { load_cifar10(folder.path(), kRecords); });
+    const std::string message = refusal([&] { load_cifar10(folder.path(), kRecords); });
     EXPECT_NE(message.find(bad.expected), std::string::npos) << bad.expected << "; got: " << message;
     EXPECT_NE(message.find(path), std::string::npos) << message;
   }
   TemporaryFolder folder;
   write_cifar(folder);
-  EXPECT_NE(error_of([&] { load_dataset("cifar10", folder.path(), 1); }).find("expected 30730000 bytes"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("cifar10", folder.path(), 1); }).find("expected 30730000 bytes"), std::string::npos);
   std::filesystem::remove(folder.path("data_batch_5.bin"));
-  EXPECT_EQ(error_of([&] { load_cifar10(folder.path(), kRecords); }), folder.path("data_batch_5.bin") + " is missing");
-  EXPECT_NE(error_of([&] { load_cifar10(folder.path("nowhere"), kRecords); }).find("nowhere"), std::string::npos);
+  EXPECT_EQ(refusal([&] { load_cifar10(folder.path(), kRecords); }), folder.path("data_batch_5.bin") + " is missing");
+  EXPECT_NE(refusal([&] { load_cifar10(folder.path("nowhere"), kRecords); }).find("nowhere"), std::string::npos);
 }
 
 TEST(Cifar100, TakesTheFineLabel) {
@@ -222,8 +222,8 @@ TEST(Cifar100, TakesTheFineLabel) {
   EXPECT_EQ(dataset.train.labels.back(), 99);
   EXPECT_EQ(std::to_integer<int>(dataset.train.sample(2, dataset.shape)[1]), 2 * 50 + 80);  // the first pixel's green
   write("train.bin", 5 * kRecords, 86);
-  EXPECT_EQ(error_of([&] { load_cifar100(folder.path(), kRecords); }), train + " holds label 100 at record 14, expected 0 to 99");
-  EXPECT_NE(error_of([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("make data DATASET=cifar100"), std::string::npos);
+  EXPECT_EQ(refusal([&] { load_cifar100(folder.path(), kRecords); }), train + " holds label 100 at record 14, expected 0 to 99");
+  EXPECT_NE(refusal([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("make data DATASET=cifar100"), std::string::npos);
 }
 
 // Hash buckets, computed independently: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.
@@ -249,7 +249,7 @@ TEST(AgNews, CountsWordsByHashBucket) {
            {std::string("\xff\xfe\"\0", 4), "contains NUL bytes and may be UTF-16: save it as UTF-8"},
            {"", "holds no records"}}) {
     folder.write("train.csv", bytes);
-    EXPECT_EQ(error_of([&] { load_dataset("ag_news", folder.path(), 1); }), path + " " + expected);
+    EXPECT_EQ(refusal([&] { load_dataset("ag_news", folder.path(), 1); }), path + " " + expected);
   }
 }
 
@@ -319,7 +319,7 @@ TEST(Synthetic, RejectsBadRecipes) {
         "synthetic:28x28x1,0,60,10", "synthetic:28x28x1,10,0,10", "synthetic:28x28x1,10,60,0", "synthetic:28x-28x1,10,60,10",
         "synthetic:axbxc,10,60,10", "synthetic:28,28,1,10,60,10", "synthetic:16384x16384x16384,10,60,10",
         "synthetic:28x28x1,10,99999999999999999999,10", "synthetic:28x28x1,10,60,10 "}) {
-    EXPECT_NE(error_of([&] { load_dataset(bad, "", 1); }), "") << bad;
+    EXPECT_NE(refusal([&] { load_dataset(bad, "", 1); }), "") << bad;
   }
 }
 
@@ -335,10 +335,10 @@ TEST(Channels, MeanAndStandardDeviationOfTheTrainingSet) {
 }
 
 TEST(Names, UnknownNameSuggestsTheClosest) {
-  EXPECT_NE(error_of([&] { load_dataset("fashion-mnist", "", 1); }).find("did you mean 'fashion_mnist'"), std::string::npos);
-  EXPECT_NE(error_of([&] { load_dataset("cifar", "", 1); }).find("did you mean 'cifar10'"), std::string::npos);
-  EXPECT_NE(error_of([&] { load_dataset("fashion_mnist:3", "", 1); }), "");
-  EXPECT_NE(error_of([&] { load_dataset("", "", 1); }), "");
+  EXPECT_NE(refusal([&] { load_dataset("fashion-mnist", "", 1); }).find("did you mean 'fashion_mnist'"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("cifar", "", 1); }).find("did you mean 'cifar10'"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("fashion_mnist:3", "", 1); }), "");
+  EXPECT_NE(refusal([&] { load_dataset("", "", 1); }), "");
 }
 
 TEST(HoldOut, KeepsEverySampleAndLabelInExactlyOneSet) {

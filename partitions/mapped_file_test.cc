@@ -5,7 +5,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "partitions/temporary_folder.h"
+#include "kernels/testing/temporary_folder.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -28,7 +29,7 @@ TEST(MappedSamples, MatchTheFile) {
     samples.prefetch(&samples.bytes()[static_cast<std::size_t>(i * kBytes)]);
     EXPECT_EQ(std::to_integer<int>(samples.bytes()[static_cast<std::size_t>((i + 1) * kBytes - 1)]), i);
   }
-  EXPECT_EQ(error_of([&] { MappedSamples(path, "images of x", kOffset, kCount + 1, kBytes); }), path + " ends within images of x");
+  EXPECT_EQ(refusal([&] { MappedSamples(path, "images of x", kOffset, kCount + 1, kBytes); }), path + " ends within images of x");
 }
 
 TEST(MappedSamples, DetectChangesToTheFile) {
@@ -37,7 +38,7 @@ TEST(MappedSamples, DetectChangesToTheFile) {
   const MappedSamples samples(path, "images of x", kOffset, kCount, kBytes);
   samples.require_unchanged();
   std::ofstream(path, std::ios::app) << "more";
-  EXPECT_EQ(error_of([&] { samples.require_unchanged(); }), path + " was modified while in use");
+  EXPECT_EQ(refusal([&] { samples.require_unchanged(); }), path + " was modified while in use");
   std::filesystem::resize_file(path, 12288);  // three pages: sample 7 is the last that begins there
   EXPECT_EQ(std::to_integer<int>(samples.bytes()[7000]), 7);
   const auto touch = [](const volatile std::byte& byte) { return byte; };

@@ -9,7 +9,8 @@
 #include <thread>
 
 #include "kernels/base/liveness.h"
-#include "partitions/temporary_folder.h"
+#include "kernels/testing/temporary_folder.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -25,11 +26,6 @@ PartitionFile make_file() {
 
 std::size_t files_in(const TemporaryFolder& folder) {
   return static_cast<std::size_t>(std::distance(std::filesystem::directory_iterator(folder.path()), {}));
-}
-
-std::string contents(const std::string& path) {
-  std::ifstream stream(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(stream), {}};
 }
 
 TEST(PartitionFile, RoundTrip) {
@@ -51,7 +47,7 @@ TEST(PartitionFile, TheSameSplitHasTheSameBytes) {
   write_partition_file(folder.path("one.h5"), make_file());
   std::this_thread::sleep_for(std::chrono::milliseconds(1100));  // HDF5's times are in seconds
   write_partition_file(folder.path("other.h5"), make_file());
-  EXPECT_EQ(contents(folder.path("one.h5")), contents(folder.path("other.h5")));
+  EXPECT_EQ(file_bytes(folder.path("one.h5")), file_bytes(folder.path("other.h5")));
 }
 
 TEST(PartitionFile, RemovesPartialFilesOfDeadWriters) {
@@ -65,7 +61,7 @@ TEST(PartitionFile, RemovesPartialFilesOfDeadWriters) {
   for (const std::string& name : others) folder.write(name, "somebody's");
   write_partition_file(folder.path("split.h5"), make_file());
   EXPECT_EQ(files_in(folder), 1 + others.size());
-  for (const std::string& name : others) EXPECT_EQ(contents(folder.path(name)), "somebody's");
+  for (const std::string& name : others) EXPECT_EQ(file_bytes(folder.path(name)), "somebody's");
 }
 
 TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
@@ -78,36 +74,35 @@ TEST(PartitionFile, RejectsOtherDatasetsAndSizes) {
   };
   const char* own = "synthetic:4x4x1,5,101,10";
   EXPECT_EQ(split(101, 7, own), file.partition);
-  EXPECT_EQ(error_of([&] { split(101, 7, "cifar10"); }), path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
-  EXPECT_EQ(error_of([&] { split(101, 8, own); }), path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
-  EXPECT_EQ(error_of([&] { split(100, 7, own); }), path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
+  EXPECT_EQ(refusal([&] { split(101, 7, "cifar10"); }), path + " is a partition of synthetic:4x4x1,5,101,10, not cifar10");
+  EXPECT_EQ(refusal([&] { split(101, 8, own); }), path + " is a partition of synthetic:4x4x1,5,101,10 over 7 workers, not 8");
+  EXPECT_EQ(refusal([&] { split(100, 7, own); }), path + " is a partition of 101 samples of synthetic:4x4x1,5,101,10, which has 100");
 }
 
 TEST(PartitionFile, NeverOverwrites) {
   TemporaryFolder folder;
   const std::string path = folder.write("split.h5", "precious");
-  EXPECT_EQ(error_of([&] { write_partition_file(path, make_file()); }), path + " already exists and will not be overwritten");
-  EXPECT_EQ(contents(path), "precious");
+  EXPECT_EQ(refusal([&] { write_partition_file(path, make_file()); }), path + " already exists and will not be overwritten");
+  EXPECT_EQ(file_bytes(path), "precious");
   EXPECT_EQ(files_in(folder), 1u);
-  EXPECT_NE(error_of([&] { write_partition_file(folder.path("nowhere/split.h5"), make_file()); }).find("there is no folder"),
+  EXPECT_NE(refusal([&] { write_partition_file(folder.path("nowhere/split.h5"), make_file()); }).find("there is no folder"),
             std::string::npos);
 }
 
 TEST(PartitionFile, RejectsForeignAndDamagedFiles) {
   TemporaryFolder folder;
-  EXPECT_NE(error_of([&] { read_partition_file(folder.path("none.h5")); }).find("is missing"), std::string::npos);
-  EXPECT_NE(error_of([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"),
-            std::string::npos);
+  EXPECT_NE(refusal([&] { read_partition_file(folder.path("none.h5")); }).find("is missing"), std::string::npos);
+  EXPECT_NE(refusal([&] { read_partition_file(folder.write("text.h5", "not HDF5")); }).find("not a readable HDF5 file"), std::string::npos);
 
   const hid_t foreign = H5Fcreate(folder.path("foreign.h5").c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT);
   ASSERT_GE(H5Fclose(foreign), 0);
-  EXPECT_NE(error_of([&] { read_partition_file(folder.path("foreign.h5")); }).find("is not a partition file: its 'schema'"),
+  EXPECT_NE(refusal([&] { read_partition_file(folder.path("foreign.h5")); }).find("is not a partition file: its 'schema'"),
             std::string::npos);
 
   write_partition_file(folder.path("good.h5"), make_file());
-  const std::string good = contents(folder.path("good.h5"));
+  const std::string good = file_bytes(folder.path("good.h5"));
   for (const std::size_t length : {good.size() - 1, good.size() / 2, std::size_t{100}}) {
-    EXPECT_NE(error_of([&] { read_partition_file(folder.write("cut.h5", good.substr(0, length))); }), "") << length;
+    EXPECT_NE(refusal([&] { read_partition_file(folder.write("cut.h5", good.substr(0, length))); }), "") << length;
   }
 }
 
@@ -141,7 +136,7 @@ TEST(PartitionFile, RejectsInconsistentContents) {
     const std::string path = folder.path("split.h5");
     write_partition_file(path, good);
     damage(path, change.name, change.position, change.value);
-    const std::string message = error_of([&] { read_partition_file(path); });
+    const std::string message = refusal([&] { read_partition_file(path); });
     EXPECT_NE(message.find(fmt::format("is not a partition file: its '{}'", change.name)), std::string::npos)
         << change.name << "[" << change.position << "] = " << change.value << ": " << message;
   }
@@ -156,7 +151,7 @@ TEST(PartitionFile, RejectsAnotherVersion) {
   ASSERT_GE(H5Awrite(attribute, H5T_NATIVE_INT64, &version), 0);
   H5Aclose(attribute);
   ASSERT_GE(H5Fclose(file), 0);
-  EXPECT_EQ(error_of([&] { read_partition_file(path); }), path + " has schema version 2, expected 1");
+  EXPECT_EQ(refusal([&] { read_partition_file(path); }), path + " has schema version 2, expected 1");
 }
 
 }  // namespace

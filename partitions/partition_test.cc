@@ -9,8 +9,8 @@
 
 #include "kernels/base/compare.h"
 #include "kernels/base/random.h"
+#include "kernels/testing/test_arrays.h"
 #include "partitions/dataset.h"
-#include "partitions/temporary_folder.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -75,7 +75,7 @@ TEST_P(EverySplit, PutsEverySampleOnExactlyOneWorker) {
       const bool has_equal_sizes =
           !GetParam().starts_with("label-mod") && !GetParam().starts_with("classes") && GetParam() != "quantity:0.5";
       if ((GetParam() == "classes:4" && workers < 3) || (GetParam() == "label-mod" && workers > 10)) {
-        EXPECT_NE(error_of([&] { make_partition(GetParam(), labels, 10, workers, 7); }), "") << what;
+        EXPECT_NE(refusal([&] { make_partition(GetParam(), labels, 10, workers, 7); }), "") << what;
         continue;
       }
       const Partition partition = make_partition(GetParam(), labels, 10, workers, 7);
@@ -126,7 +126,7 @@ TEST(Split, ClassesWithoutSamples) {
     expect_each_sample_once(make_partition(spec, labels, 10, 7, 3), 1000, spec);
   }
   // With only these two classes, workers 3 and 7 would get all samples.
-  EXPECT_NE(error_of([&] { make_partition("label-mod", labels, 10, 10, 3); }).find("without a sample"), std::string::npos);
+  EXPECT_NE(refusal([&] { make_partition("label-mod", labels, 10, 10, 3); }).find("without a sample"), std::string::npos);
 }
 
 TEST(Skew, HandComputed) {
@@ -222,7 +222,7 @@ TEST(DirichletPublished, AllZeroRowGoesToTheLastWorker) {
 
 TEST(DirichletPublished, GivesUpInsteadOfDrawingForEver) {
   std::vector<int32_t> labels(1000, 0);  // one class at a tiny alpha goes to one worker; nine stay empty
-  EXPECT_NE(error_of([&] { make_partition("dirichlet-published:1e-6", labels, 1, 10, 1); }).find("draws"), std::string::npos);
+  EXPECT_NE(refusal([&] { make_partition("dirichlet-published:1e-6", labels, 1, 10, 1); }).find("draws"), std::string::npos);
 }
 
 TEST(Label, ZeroPercentIsIid) {
@@ -293,14 +293,14 @@ TEST(Groups, StayTogetherOnTheLeastLoadedWorker) {
   for (uint64_t seed = 0; seed < 20; ++seed) seen.insert(split(2, seed));
   const Partition one = {{0, 1, 3, 6, 10, 7}, {4, 5, 8, 2, 9, 11}}, other = {{0, 1, 3, 6, 10, 11}, {4, 5, 8, 2, 9, 7}};
   EXPECT_EQ(seen, (std::set{one, other}));
-  EXPECT_EQ(error_of([&] { split(6, 1); }), "5 groups are too few for 6 workers");
-  EXPECT_NE(error_of([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"), std::string::npos);
+  EXPECT_EQ(refusal([&] { split(6, 1); }), "5 groups are too few for 6 workers");
+  EXPECT_NE(refusal([&] { make_partition("groups", labels, 1, 2, 1); }).find("needs a group for each sample"), std::string::npos);
 }
 
 TEST(BadInput, IsRejectedWithAMessage) {
   const auto labels = make_labels(100, 10);
   const auto message = [&](const std::string& spec, int workers = 4) {
-    return error_of([&] { make_partition(spec, labels, 10, workers, 1); });
+    return refusal([&] { make_partition(spec, labels, 10, workers, 1); });
   };
   EXPECT_EQ(message("dirichlet:0"), "ALPHA of skew 'dirichlet' must be from 1e-06 to 1000000, not 0");
   EXPECT_EQ(message("dirichlet"), "skew 'dirichlet' requires ALPHA, as in dirichlet:ALPHA");
@@ -336,9 +336,9 @@ TEST(BadInput, IsRejectedWithAMessage) {
     EXPECT_NE(message(bad), "") << bad;
   }
   EXPECT_NE(message("iid", -1), "");
-  EXPECT_NE(error_of([&] { make_partition("iid", std::vector<int32_t>{0, 10}, 10, 1, 1); }), "");
-  EXPECT_NE(error_of([&] { make_partition("iid", std::vector<int32_t>{0, -1}, 10, 1, 1); }), "");
-  EXPECT_NE(error_of([&] { make_partition("iid", std::vector<int32_t>{}, 10, 1, 1); }), "");
+  EXPECT_NE(refusal([&] { make_partition("iid", std::vector<int32_t>{0, 10}, 10, 1, 1); }), "");
+  EXPECT_NE(refusal([&] { make_partition("iid", std::vector<int32_t>{0, -1}, 10, 1, 1); }), "");
+  EXPECT_NE(refusal([&] { make_partition("iid", std::vector<int32_t>{}, 10, 1, 1); }), "");
 }
 
 TEST(BalancedSubset, BalancesTheClasses) {
@@ -357,8 +357,8 @@ TEST(BalancedSubset, CompensatesForSmallClasses) {
   const std::vector<int32_t> labels = {0, 0, 0, 0, 0, 0, 1, 2, 2, 2};
   EXPECT_EQ(class_histogram({balanced_subset(labels, 3, 7, 1)}, labels, 3)[0], (std::vector<int64_t>{3, 1, 3}));
   EXPECT_EQ(std::ssize(balanced_subset(labels, 3, 10, 1)), 10);
-  EXPECT_NE(error_of([&] { balanced_subset(labels, 3, 11, 1); }), "");
-  EXPECT_NE(error_of([&] { balanced_subset(labels, 3, 0, 1); }), "");
+  EXPECT_NE(refusal([&] { balanced_subset(labels, 3, 11, 1); }), "");
+  EXPECT_NE(refusal([&] { balanced_subset(labels, 3, 0, 1); }), "");
 }
 
 }  // namespace

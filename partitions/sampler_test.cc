@@ -9,7 +9,7 @@
 #include <numeric>
 #include <set>
 
-#include "partitions/temporary_folder.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -62,13 +62,13 @@ TEST(Sampler, RestoreContinuesTheSameStream) {
 }
 
 TEST(Sampler, RejectsInvalidArguments) {
-  EXPECT_NE(error_of([] { Sampler({}, 1, 0); }), "");
-  EXPECT_NE(error_of([] { Sampler({1}, 1, -1); }), "");
+  EXPECT_NE(refusal([] { Sampler({}, 1, 0); }), "");
+  EXPECT_NE(refusal([] { Sampler({1}, 1, -1); }), "");
   Sampler sampler(some_shard(10), 1, 0);
-  EXPECT_NE(error_of([&] { sampler.restore(0, 10); }), "");
-  EXPECT_NE(error_of([&] { sampler.restore(-1, 0); }), "");
-  EXPECT_NE(error_of([&] { sampler.restore(int64_t{1} << 32, 0); }), "");
-  EXPECT_NE(error_of([&] { take(sampler, -1); }), "");
+  EXPECT_NE(refusal([&] { sampler.restore(0, 10); }), "");
+  EXPECT_NE(refusal([&] { sampler.restore(-1, 0); }), "");
+  EXPECT_NE(refusal([&] { sampler.restore(int64_t{1} << 32, 0); }), "");
+  EXPECT_NE(refusal([&] { take(sampler, -1); }), "");
 }
 
 // Returns images filled with 1, 2, 3, ... in memory order.
@@ -174,10 +174,10 @@ TEST(DrawChanges, FlipsAndOffsetsAreUniform) {
 TEST(DrawChanges, DefaultIsIdentityAndInvalidSettingsThrow) {
   const std::vector<int64_t> one = {0};
   EXPECT_EQ(drawn({}, 1, 0, one, one), (std::vector<FlipAndShift>{{false, 0, 0}}));
-  EXPECT_NE(error_of([&] { drawn({true, -1}, 1, 0, one, one); }), "");
-  EXPECT_NE(error_of([&] { drawn({false, 5}, 1, 0, one, one); }), "");
-  EXPECT_NE(error_of([&] { drawn({true, 0}, 1, 0, one, {}); }), "");
-  EXPECT_NE(error_of([&] { draw_changes({SampleType::f32, {2}}, {}, {true, 0}, 1, 0, one, one); }), "");
+  EXPECT_NE(refusal([&] { drawn({true, -1}, 1, 0, one, one); }), "");
+  EXPECT_NE(refusal([&] { drawn({false, 5}, 1, 0, one, one); }), "");
+  EXPECT_NE(refusal([&] { drawn({true, 0}, 1, 0, one, {}); }), "");
+  EXPECT_NE(refusal([&] { draw_changes({SampleType::f32, {2}}, {}, {true, 0}, 1, 0, one, one); }), "");
 }
 
 }  // namespace

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "partitions/temporary_folder.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -50,10 +50,10 @@ TEST(Similar, SimilarTrainingAndTestSamplesGoToOneWorker) {
 
 TEST(Similar, RejectsReplicationAndFloatSamples) {
   Dataset data = load_dataset("synthetic:4x4x1,2,16,10", "", 1);
-  EXPECT_EQ(error_of([&] { make_partition("similar:2", data.train.labels, 2, 4, 1, "", &data); }),
+  EXPECT_EQ(refusal([&] { make_partition("similar:2", data.train.labels, 2, 4, 1, "", &data); }),
             "P of skew 'similar' must be from 1 to 1, not 2");
   data.shape.type = SampleType::f32;
-  EXPECT_EQ(error_of([&] { split(data, 4); }), "skew 'similar' needs uint8 samples, but those of synthetic:4x4x1,2,16,10 are floats");
+  EXPECT_EQ(refusal([&] { split(data, 4); }), "skew 'similar' needs uint8 samples, but those of synthetic:4x4x1,2,16,10 are floats");
 }
 
 }  // namespace

@@ -2,15 +2,14 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
-#include <fstream>
 #include <limits>
 #include <numeric>
-#include <sstream>
 
 #include "bench/harness/results.h"
 #include "bench/harness/spread.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/testing/temporary_folder.h"
 
 namespace skewbench::harness {
 namespace {
@@ -47,11 +46,6 @@ TEST(Share, OnlyPaddingMayExceedThePeak) {
   EXPECT_NE(why_mistrusted(1, std::numeric_limits<double>::quiet_NaN()), "");
 }
 
-std::string text_of(const std::string& path) {
-  std::ifstream file(path);
-  return (std::ostringstream() << file.rdbuf()).str();
-}
-
 TEST(Results, EveryFormatHasTheColumns) {
   const std::string name = ::testing::TempDir() + "harness/rows";
   const double none = std::numeric_limits<double>::quiet_NaN();
@@ -59,11 +53,11 @@ TEST(Results, EveryFormatHasTheColumns) {
   results.add({{"case", "a \"quoted\" row"}, {"samples", int64_t{3}}, {"t_p50_s", 0.1}});
   results.add({{"case", "b"}, {"samples", int64_t{0}}, {"t_p50_s", none}});
   results.finish();
-  EXPECT_EQ(text_of(name + ".jsonl"),
+  EXPECT_EQ(file_bytes(name + ".jsonl"),
             "{\"schema\": 1, \"host\": \"here\", \"latency_s\": 0.5}\n"
             "{\"case\": \"a \\\"quoted\\\" row\", \"samples\": 3, \"t_p50_s\": 0.10000000000000001}\n"
             "{\"case\": \"b\", \"samples\": 0}\n");
-  EXPECT_EQ(text_of(name + ".csv"), "case,samples,t_p50_s\n\"a \"\"quoted\"\" row\",3,0.10000000000000001\nb,0,\n");
+  EXPECT_EQ(file_bytes(name + ".csv"), "case,samples,t_p50_s\n\"a \"\"quoted\"\" row\",3,0.10000000000000001\nb,0,\n");
 
   const hdf5::Handle file = hdf5::take(H5Fopen((name + ".h5").c_str(), H5F_ACC_RDONLY, H5P_DEFAULT), H5Fclose, "opening");
   EXPECT_EQ(hdf5::read_text(file, "host"), "here");

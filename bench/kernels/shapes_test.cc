@@ -3,14 +3,14 @@
 
 #include <gtest/gtest.h>
 
+#include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
-#include "partitions/temporary_folder.h"
 
 namespace skewbench::bench_kernels {
 namespace {
 
 std::string refusal(const std::string& text) {
-  return test_arrays::refusal([&] { parse_shapes(text, "shapes/net.txt"); });
+  return skewbench::refusal([&] { parse_shapes(text, "shapes/net.txt"); });
 }
 
 TEST(Shapes, Lines) {
@@ -20,7 +20,7 @@ TEST(Shapes, Lines) {
   EXPECT_EQ(shapes[0].of("h"), 28);
   EXPECT_EQ(shapes[0].of("stride"), 1);
   EXPECT_EQ(shapes[1].of("pad", 5), 5);
-  EXPECT_EQ(test_arrays::refusal([&] { shapes[1].of("pad"); }), "relu net.r has no pad: count7");
+  EXPECT_EQ(skewbench::refusal([&] { shapes[1].of("pad"); }), "relu net.r has no pad: count7");
 }
 
 TEST(Shapes, RejectsMalformedLines) {
@@ -33,7 +33,7 @@ TEST(Shapes, RejectsMalformedLines) {
 }
 
 TEST(Shapes, FilesOfOtherSystems) {
-  partitions::TemporaryFolder folder;
+  TemporaryFolder folder;
   folder.write("net.txt", "\uFEFFrelu a count1\rrelu b count2\r\n");
   folder.write("._net.txt", "metadata");
   const auto shapes = read_shapes(folder.path(""));

@@ -9,7 +9,7 @@
 
 #include "bench/train/short_run.h"
 #include "comm/exchange/mpi_test_main.h"
-#include "partitions/temporary_folder.h"
+#include "kernels/testing/temporary_folder.h"
 
 namespace skewbench::train {
 namespace {
@@ -23,7 +23,7 @@ std::string verdict_of(const Choices& choices) {
   for (const auto& [name, value] : Choices{{"dataset", "synthetic:4x4x1,2,64,16"}, {"model", "logistic"}, {"batch", "4"}})
     options.set(name, value);
   for (const auto& [name, value] : choices) options.set(name, value);
-  const partitions::TemporaryFolder folder;  // only rank 0 writes
+  const TemporaryFolder folder;  // only rank 0 writes
   const Settings settings = check_options(options);
   const auto runner = start_case(settings, folder.path("result.h5"), "test", communicator);
   for (; runner->begin_step(); runner->end_step()) runner->algorithm().step();

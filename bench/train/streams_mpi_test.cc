@@ -13,8 +13,6 @@
 namespace skewbench::train {
 namespace {
 
-using test_arrays::refusal;
-
 Settings settings_of(const std::string& algorithm, const std::string& stream, const std::string& options = "") {
   return parse_case("train:synthetic:6x6x1,3,840,40/logistic/none/complete/n2/iid/" + algorithm +
                     "/seed1/latency=0/bandwidth=1e15/stream=" + stream + options);

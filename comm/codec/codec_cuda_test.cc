@@ -47,8 +47,7 @@ TEST(CodecCuda, MatchesTheHost) {
       memory.download(got_numbers.data(), decoded.data(), 4 * std::ssize(got_numbers));
       ASSERT_TRUE(test_arrays::same_bits(got_numbers, want_numbers));
     }
-    EXPECT_EQ(test_arrays::refusal([&] { device_codec.decode(9, {message.data(), got.size()}, decoded.data()); }),
-              "a message of round 3 in round 9");
+    EXPECT_EQ(refusal([&] { device_codec.decode(9, {message.data(), got.size()}, decoded.data()); }), "a message of round 3 in round 9");
   }
 }
 

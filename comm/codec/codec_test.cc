@@ -10,8 +10,6 @@
 namespace skewbench::codec {
 namespace {
 
-using test_arrays::refusal;
-
 /// Three tensors with gaps between them, and a running statistic. 16-element steps: offsets 0, 1104, 1136, 1152.
 Layout example() {
   Layout layout;
@@ -201,13 +199,13 @@ TEST(Codec, ADamagedOrForeignMessageIsRejected) {
     const auto error_of = [&](int64_t round, std::span<const uint32_t> of) {
       return refusal([&] { coded.codec.decode(round, of, out.data()); });
     };
-    EXPECT_EQ(error_of(6, message), "nothing was refused");
+    EXPECT_EQ(error_of(6, message), "");
     EXPECT_EQ(error_of(7, message), "a message of round 6 in round 7");
     EXPECT_NE(error_of(6, std::span(message).first(message.size() - 1)).find("this codec and layout need"), std::string::npos);
     for (std::size_t word = 0; word < 4; ++word) {
       auto damaged = message;
       damaged[word] ^= 1u << 9;
-      EXPECT_NE(error_of(6, damaged), "nothing was refused") << "word " << word;
+      EXPECT_NE(error_of(6, damaged), "") << "word " << word;
     }
     for (const Description& another : list_codecs()) {
       if (another.name == codec.name) continue;

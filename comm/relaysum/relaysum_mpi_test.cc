@@ -10,6 +10,7 @@
 
 #include "comm/exchange/test_world.h"
 #include "comm/scheme_test_vectors.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::relaysum {
 namespace {
@@ -100,12 +101,8 @@ TEST(RelaySumReference, AValueArrivesOnceAndAsLateAsItsDistance) {
 }
 
 TEST(RelaySum, RejectsCycles) {
-  try {
-    require_trees(topology::make_topology("ring", 6));
-    ADD_FAILURE() << "a ring is not a tree";
-  } catch (const Error& error) {
-    EXPECT_STREQ(error.what(), "relaysum needs a tree, but ring of 6 workers has 12 directed edges where a tree has 10");
-  }
+  EXPECT_EQ(refusal([] { require_trees(topology::make_topology("ring", 6)); }),
+            "relaysum needs a tree, but ring of 6 workers has 12 directed edges where a tree has 10");
   EXPECT_THROW(require_trees(topology::make_topology("exponential_one_peer", 8)), Error);
 }
 

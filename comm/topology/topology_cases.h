@@ -3,30 +3,18 @@
 
 #include <gtest/gtest.h>
 
-#include <functional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "comm/topology/topology.h"
-#include "kernels/base/error.h"
+#include "kernels/testing/test_arrays.h"
 
 namespace skewbench::topology {
 
-/// Returns the message of the Error that `action` throws. Fails the test if it does not throw.
-inline std::string error_of(const std::function<void()>& action) {
-  try {
-    action();
-  } catch (const Error& error) {
-    return error.what();
-  }
-  ADD_FAILURE() << "no Error was thrown";
-  return "";
-}
-
 #define EXPECT_REJECTED(action, part)                                                      \
   do {                                                                                     \
-    const std::string sentence = error_of([&] { action; });                                \
+    const std::string sentence = refusal([&] { action; });                                 \
     EXPECT_NE(sentence.find(part), std::string::npos) << sentence << "\nlacks " << (part); \
   } while (0)
 

@@ -7,7 +7,6 @@ namespace skewbench::augment {
 namespace {
 
 using test_arrays::Guarded;
-using test_arrays::refusal;
 using Bytes = std::vector<uint8_t>;
 
 // 1, 2, 3, ...: no byte is zero, and neighbours differ.

@@ -18,7 +18,6 @@
 namespace skewbench {
 namespace {
 
-using test_arrays::refusal;
 using Words = std::array<uint32_t, 4>;
 Words words(PhiloxBlock block) { return {block.a, block.b, block.c, block.d}; }
 

@@ -15,7 +15,7 @@ const std::vector<Parameter> kTable = {{"every", "6", "1 ..", "steps"},
 Parameters read(std::string_view text) { return {"slowmo", kTable, text}; }
 
 std::string refusal(std::string_view text) {
-  return test_arrays::refusal([&] { read(text); });
+  return skewbench::refusal([&] { read(text); });
 }
 
 TEST(Parameters, DefaultsAndValues) {

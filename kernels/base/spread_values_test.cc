@@ -14,7 +14,7 @@ SpreadValues read(const std::string& text, int workers = 3, uint64_t seed = 1) {
   return {"--latency", text, {0.5, 100}, workers, seed, Purpose::latency};
 }
 std::string refusal(const std::string& text) {
-  return test_arrays::refusal([&] { read(text); });
+  return skewbench::refusal([&] { read(text); });
 }
 
 TEST(SpreadValues, SharedPerWorkerAndPerLinkValues) {

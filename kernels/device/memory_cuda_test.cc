@@ -9,8 +9,6 @@
 namespace skewbench {
 namespace {
 
-using test_arrays::refusal;
-
 std::vector<int32_t> sequence(int first, int64_t count) {
   std::vector<int32_t> values(static_cast<std::size_t>(count));
   std::iota(values.begin(), values.end(), first);

@@ -13,8 +13,6 @@ namespace {
 
 using Owner = StateTable::Owner;
 
-using test_arrays::refusal;
-
 TEST(State, ARankHoldsItsOwnWorkersOnly) {
   StateTable state(3, 5);
   const int x = state.declare_worker("x", ScalarType::f32, 7);

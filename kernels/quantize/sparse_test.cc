@@ -218,8 +218,8 @@ TEST_P(SparseVersions, RejectsInvalidArguments) {
   EXPECT_EQ(of({4, 2}, {-1, 1}), "index 0 of 2 is -1 after -1: indices must ascend within [0, 4)");
   const Indices descending{3, 2};
   Values values(2), x(4);
-  EXPECT_NE(refused(GetParam(), Take<float>{{4, 2}, descending.data(), x.data(), values.data()}), "nothing was refused");
-  EXPECT_NE(refused(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}), "nothing was refused");
+  EXPECT_NE(refused(GetParam(), Take<float>{{4, 2}, descending.data(), x.data(), values.data()}), "");
+  EXPECT_NE(refused(GetParam(), Scatter<float>{{4, 2}, descending.data(), values.data(), x.data(), true}), "");
 }
 
 }  // namespace

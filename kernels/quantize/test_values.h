@@ -232,7 +232,7 @@ void run(By by, const Arguments& arguments) {
 }
 template <class Arguments>
 std::string refused(By by, const Arguments& arguments) {
-  return test_arrays::refusal([&] { run(by, arguments); });
+  return refusal([&] { run(by, arguments); });
 }
 template <class Arguments>
 void run(const device::Version<Arguments>& version, const Arguments& arguments) {
@@ -280,7 +280,7 @@ class CudaTest : public test_arrays::VersionTest<device::Version<Arguments>> {
 template <class Arguments>
 std::string refused(std::size_t number, const Arguments& arguments) {
   const auto all = versions<Arguments>();
-  return test_arrays::refusal([&] { device::launch(all[number - 1], all.name(), arguments, nullptr, nullptr); });
+  return refusal([&] { device::launch(all[number - 1], all.name(), arguments, nullptr, nullptr); });
 }
 inline bool is_unaligned(const std::string& refusal) { return refusal.find("is not a multiple of 16") != std::string::npos; }
 

@@ -142,7 +142,11 @@ double dot(const AlignedVector<T>& a, const AlignedVector<T>& b) {
   return sum;
 }
 
-/// Returns the message of the Error that call() throws.
+}  // namespace skewbench::test_arrays
+
+namespace skewbench {
+
+/// Returns the message of the Error that call() throws, or "" if it does not throw.
 template <class Call>
 std::string refusal(Call call) {
   try {
@@ -150,7 +154,7 @@ std::string refusal(Call call) {
   } catch (const Error& error) {
     return error.what();
   }
-  return "nothing was refused";
+  return "";
 }
 
-}  // namespace skewbench::test_arrays
+}  // namespace skewbench

@@ -324,7 +324,7 @@ TEST(Algorithms, EigenvaluesAtTheLimitOfD2GiveAWarning) {
 }
 
 TEST(Algorithms, UnknownNamesSuggestTheNearest) {
-  EXPECT_NE(test_arrays::refusal([] { find_algorithm("d_pgsd"); }).find("did you mean 'd_psgd'"), std::string::npos);
+  EXPECT_NE(refusal([] { find_algorithm("d_pgsd"); }).find("did you mean 'd_psgd'"), std::string::npos);
 }
 
 TEST(Algorithms, UnsupportedTopologiesAreRejected) {

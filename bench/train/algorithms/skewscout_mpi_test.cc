@@ -62,7 +62,7 @@ TEST(SkewScout, RejectsUntunableAlgorithmsAndValues) {
   for (const auto& [text, sentence] : {std::pair{"skewscout:threshold=0.15", "Known: 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5"},
                                        {"skewscout:over=d_psgd", "Known: dgc, fedavg, gaia"},
                                        {"skewscout:over=fedavg,threshold=0.1", "parameter of skewscout 'threshold'"}}) {
-    const std::string message = test_arrays::refusal([name = text] { find_algorithm(name); });
+    const std::string message = refusal([name = text] { find_algorithm(name); });
     EXPECT_NE(message.find(sentence), std::string::npos) << message;
   }
 }

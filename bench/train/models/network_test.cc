@@ -321,7 +321,7 @@ TEST(Network, RejectsInvalidOptions) {
   EXPECT_THROW(make_architecture("lenet", {.input = {28, 28, 1}, .classes = 1}), Error);
   EXPECT_THROW(architecture_of({"lenet", "group", {0, 28, 1}}), Error);
   EXPECT_THROW(architecture_of({"lenet", "group", {6, 6, 1}}), Error);  // nothing is left for the last pooling
-  EXPECT_EQ(test_arrays::refusal([] { architecture_of({"vgg11", "none", {16, 40, 3}}); }),
+  EXPECT_EQ(refusal([] { architecture_of({"vgg11", "none", {16, 40, 3}}); }),
             "images of 16x40 are too small for this network: pool5 gets 1x3 pixels but needs 2x2");
   EXPECT_THROW(architecture_of({"alexnet", "none", {11, 11, 3}}), Error);
   for (const char* norm : {"evo_norm_first", "batch_renorm"}) EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);

@@ -21,7 +21,6 @@ namespace skewbench::train {
 namespace {
 
 namespace fs = std::filesystem;
-using test_arrays::refusal;
 
 constexpr int kWorkers = 7;  // divides unevenly among 2 or 3 ranks
 const Checkpoints::Identity kIdentity{"a case", "a program", [] { return std::string("some data"); }};

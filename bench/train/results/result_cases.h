@@ -8,20 +8,19 @@
 
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "bench/train/results/result_formats.h"
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train::result_cases {
 
 namespace fs = std::filesystem;
 using hdf5::Handle;
-using test_arrays::refusal;
 
 inline constexpr int kWorkers = 3, kEvaluated = 2, kRanks = 2;
 inline constexpr int64_t kLength = 16;
@@ -212,19 +211,12 @@ inline Child unfinished_run(const fs::path& path, int rows) {
 
 inline std::string bytes_of(const fs::path& path) {
   if (fs::is_directory(path)) return "a folder";
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
+  return file_bytes(path);
 }
 
 // Provides a temporary folder.
 class ResultFileTest : public ::testing::Test {
  protected:
-  void SetUp() override {
-    folder_ = fs::temp_directory_path() / fmt::format("skewbench-result-{}", getpid());
-    fs::remove_all(folder_);
-    fs::create_directory(folder_);
-  }
-  void TearDown() override { fs::remove_all(folder_); }
   fs::path in(const std::string& name) const { return folder_ / name; }
   void write_complete(const fs::path& path, int rows) {
     ResultFile file(path, example_run());
@@ -232,7 +224,8 @@ class ResultFileTest : public ::testing::Test {
     file.finish("PASSED", "", {});
   }
 
-  fs::path folder_;
+  const TemporaryFolder temporary_;
+  const fs::path folder_ = temporary_.path();
 };
 
 }  // namespace skewbench::train::result_cases

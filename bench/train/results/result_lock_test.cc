@@ -18,11 +18,8 @@ namespace {
 using namespace result_cases;
 using ResultLockTest = ResultFileTest;
 
-std::string start_error(const std::string& path) try {
-  require_startable(ResultPaths(path));
-  return "";
-} catch (const Error& error) {
-  return error.what();
+std::string start_error(const std::string& path) {
+  return refusal([&] { require_startable(ResultPaths(path)); });
 }
 
 TEST_F(ResultLockTest, CompleteFileIsNotOverwritten) {

@@ -20,7 +20,6 @@ Options with(const std::map<std::string, std::string>& changes) {
   return options;
 }
 
-using test_arrays::refusal;
 const Options kDefaults;
 
 TEST(CaseString, HoldsDefaultsAsSegmentsOnly) {

@@ -10,15 +10,14 @@
 #include <map>
 
 #include "kernels/base/hdf5_handles.h"
+#include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
-#include "partitions/temporary_folder.h"
 
 namespace skewbench::train {
 namespace {
 
 namespace fs = std::filesystem;
 using hdf5::Handle;
-using test_arrays::refusal;
 using Vector = std::vector<double>;
 
 Batch batch_of(const partitions::Split& split, const partitions::SampleShape& shape, int64_t first, int64_t count) {
@@ -250,7 +249,7 @@ class QuadraticsFile : public ::testing::Test {
     content_ = kept;
   }
 
-  const partitions::TemporaryFolder folder_;
+  const TemporaryFolder folder_;
   const std::string path_ = folder_.path("problem.h5");
   const QuadraticsData data_ = random_quadratics(2, 3, 1, 10, 1);
   const Vector x0_ = {1, -2, 3};

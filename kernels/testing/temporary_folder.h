@@ -3,15 +3,15 @@
 
 #include <stdlib.h>
 
-#include <cstddef>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <string>
 #include <string_view>
 
 #include "kernels/base/error.h"
 
-namespace skewbench::partitions {
+namespace skewbench {
 
 class TemporaryFolder {
  public:
@@ -39,15 +39,9 @@ class TemporaryFolder {
   std::filesystem::path path_;
 };
 
-/// Returns the message of the Error that `call` throws, or "" if it does not throw.
-template <class Call>
-std::string error_of(Call&& call) {
-  try {
-    call();
-  } catch (const Error& error) {
-    return error.what();
-  }
-  return "";
+inline std::string file_bytes(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  return {std::istreambuf_iterator<char>(file), {}};
 }
 
-}  // namespace skewbench::partitions
+}  // namespace skewbench
