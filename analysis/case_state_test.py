@@ -6,7 +6,7 @@ import time
 from unittest import mock
 
 from analysis import case_state
-from analysis.fixture import FolderTest
+from analysis.fixture import FolderTest, write_file
 
 START = "# 2026-01-01T00:00:00Z start pid {} on {}{}: a command"
 
@@ -58,8 +58,7 @@ class StatesTest(FolderTest):
         (self.folder / "case.running.h5").touch()  # the lock of an older driver
         squeue = self.folder / "squeue"
         for answer, state in (("exit 1", "RUNNING"), ("exit 0", "INTERRUPTED")):
-            squeue.write_text(f"#!/bin/sh\n{answer}\n")
-            squeue.chmod(0o755)
+            write_file(squeue, f"#!/bin/sh\n{answer}\n", executable=True)
             with mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}"):
                 self.assertEqual(self.state_of_log(START.format(1, "n1", ", job 7_3"))[0], state, answer)
 

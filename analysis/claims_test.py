@@ -2,9 +2,7 @@
 
 import itertools
 import math
-import tempfile
 import unittest
-from pathlib import Path
 
 import numpy as np
 
@@ -131,15 +129,14 @@ class NumbersTest(FolderTest):
         self.assertTrue(math.isnan(found[2]))
 
 
-class TableTest(unittest.TestCase):
+class TableTest(FolderTest):
     def test_rows_round_trip_and_later_ones_override(self):
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder) / "claims.csv"
-            self.assertEqual(claims.read_rows(path), {})
-            for build, numbers in (("b", {"accuracy": 85.123456, "payload": 1e9}), ("b", {"payload@80": math.inf}),
-                                   ("c", {"accuracy": math.nan})):
-                claims.append_row(path, claims.Row("train:x,y/seed1", build, "PASSED", 2.5, numbers))
-                if "payload@80" in numbers:
-                    self.assertEqual(claims.read_rows(path)["train:x,y/seed1"].numbers,
-                                     {"accuracy": 85.123456, "payload": 1e9, "payload@80": math.inf})
-            self.assertEqual(list(claims.read_rows(path)["train:x,y/seed1"].numbers), ["accuracy"])
+        path = self.folder / "claims.csv"
+        self.assertEqual(claims.read_rows(path), {})
+        for build, numbers in (("b", {"accuracy": 85.123456, "payload": 1e9}), ("b", {"payload@80": math.inf}),
+                               ("c", {"accuracy": math.nan})):
+            claims.append_row(path, claims.Row("train:x,y/seed1", build, "PASSED", 2.5, numbers))
+            if "payload@80" in numbers:
+                self.assertEqual(claims.read_rows(path)["train:x,y/seed1"].numbers,
+                                 {"accuracy": 85.123456, "payload": 1e9, "payload@80": math.inf})
+        self.assertEqual(list(claims.read_rows(path)["train:x,y/seed1"].numbers), ["accuracy"])

@@ -24,6 +24,15 @@ class FolderTest(unittest.TestCase):
         self.folder = Path(temporary.name).resolve()
 
 
+def write_file(path, content, executable=False):
+    """Writes text or bytes, creating the parent folders, and returns the path."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+    if executable:
+        path.chmod(0o755)
+    return path
+
+
 def capture(command, **options):
     """Runs a command and returns its exit code and its combined output."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="replace", timeout=TIMEOUT,

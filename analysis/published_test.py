@@ -3,14 +3,14 @@
 import math
 import re
 import tempfile
-import unittest
 from pathlib import Path
 from unittest import mock
 
 from analysis import claims, layout, papers, published, result_table, sweep_cases, sweep_file
+from analysis.fixture import FolderTest
 
 
-class PublishedFilesTest(unittest.TestCase):
+class PublishedFilesTest(FolderTest):
     def test_row_counts_are_those_of_the_readme(self):
         readme = (published.PUBLISHED / "files.md").read_text(encoding="utf-8")
         stated = {name: int(count) for name, count in re.findall(r"^- `(\w+\.csv)` \((\d+) row", readme, re.MULTILINE)}
@@ -26,11 +26,10 @@ class PublishedFilesTest(unittest.TestCase):
         self.assertEqual(len(others), 9)
 
     def test_another_header_is_refused(self):
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder) / "other.csv"
-            path.write_text("a,b\n1,2\n")
-            with self.assertRaises(published.BadTable):
-                published.read_csv(path)
+        path = self.folder / "other.csv"
+        path.write_text("a,b\n1,2\n")
+        with self.assertRaises(published.BadTable):
+            published.read_csv(path)
 
     def test_every_table_names_existing_rows_once(self):
         names = published.table_names()
@@ -62,7 +61,7 @@ class PublishedFilesTest(unittest.TestCase):
                 published.load_table("t")
 
 
-class SweepTest(unittest.TestCase):
+class SweepTest(FolderTest):
     def test_a_table_makes_the_cases_that_fill_it(self):
         table, (defaults, grids) = published.load_table("relaysum-table2"), published.as_sweep("relaysum-table2", {"batch": 4}, True)
         self.assertEqual((defaults["model"], defaults["batch"], defaults["eval-full"]), ("vgg11", 4, 2))
@@ -98,17 +97,16 @@ class SweepTest(unittest.TestCase):
 
     def test_tuned_rates_add_cases_to_those_at_published_rates(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder) / "sweep.toml"
-            path.write_text(f"{small}\n[tune]\nlr = [0.1, 0.2]\n")
-            self.assertEqual(len(sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases), 26)
-            path.with_suffix(".rates.toml").write_text('"algorithm=d2 momentum=0 skew=dirichlet-published:1 topology=ring" = 0.07\n')
-            cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
+        path = self.folder / "sweep.toml"
+        path.write_text(f"{small}\n[tune]\nlr = [0.1, 0.2]\n")
+        self.assertEqual(len(sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases), 26)
+        path.with_suffix(".rates.toml").write_text('"algorithm=d2 momentum=0 skew=dirichlet-published:1 topology=ring" = 0.07\n')
+        cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
         self.assertEqual(len(cases), 27)
         self.assertEqual(sum(case.config["lr"] == "0.07" for case in cases), 1)
 
 
-class PapersTest(unittest.TestCase):
+class PapersTest(FolderTest):
     def test_work_by_hand(self):
         costs = {"datasets": {"d": [1000, 300, 8]}, "flops": {"m 8": 10}, "per_core": {"m 8": 100}}
         case = {"dataset": "d", "model": "m", "workers": "2", "epochs": "4", "eval-every": "2", "eval-full": 1, "eval-samples": 30}
@@ -117,10 +115,9 @@ class PapersTest(unittest.TestCase):
         self.assertTrue(math.isnan(papers.work([{**case, "model": "other"}], costs)[1]))
 
     def test_the_list_fits_a_terminal_and_shows_logged_times(self):
-        with tempfile.TemporaryDirectory() as folder:
-            (Path(folder) / "qgm-introduction").mkdir()
-            for name, seconds in (("a", 100), ("b", 20)):
-                (Path(folder) / f"qgm-introduction/{name}.log").write_text(f"# 2000-01-01T00:00:00Z exit 0 after {seconds}.0 s\n")
-            text = layout.as_text(papers.block(Path(folder)))
+        (self.folder / "qgm-introduction").mkdir()
+        for name, seconds in (("a", 100), ("b", 20)):
+            (self.folder / f"qgm-introduction/{name}.log").write_text(f"# 2000-01-01T00:00:00Z exit 0 after {seconds}.0 s\n")
+        text = layout.as_text(papers.block(self.folder))
         self.assertRegex(text, r"(?m)^  qgm-introduction .* 2 min$")
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])

@@ -11,7 +11,7 @@ from unittest import mock
 
 import h5py
 
-from analysis.fixture import ROOT, FolderTest
+from analysis.fixture import ROOT, FolderTest, write_file
 from jobs import launch
 from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, words
 
@@ -86,8 +86,7 @@ class Machines(FolderTest):
 
     def test_a_foreign_launcher_first_in_path_is_skipped(self):
         for name in ("mpirun", "mpiexec", "mpirun.openmpi"):
-            (self.folder / name).write_text("#!/bin/sh\necho 'mpirun (Open MPI) 9.0.0'; exit 1\n")
-            (self.folder / name).chmod(0o755)
+            write_file(self.folder / name, "#!/bin/sh\necho 'mpirun (Open MPI) 9.0.0'; exit 1\n", executable=True)
         self.train(PATH=f"{self.folder}:{os.environ['PATH']}")
 
 
@@ -110,8 +109,7 @@ class Choices(unittest.TestCase):
     def quota(self, groups, files):
         with tempfile.TemporaryDirectory() as folder:
             for name, text in {"groups": groups, **files}.items():
-                (Path(folder) / name).parent.mkdir(parents=True, exist_ok=True)
-                (Path(folder) / name).write_text(text)
+                write_file(Path(folder) / name, text)
             return launch.cpu_quota(f"{folder}/groups", folder)
 
     def test_a_quota_is_found_in_both_versions_of_control_groups(self):

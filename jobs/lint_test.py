@@ -4,7 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from analysis.fixture import FolderTest, capture
+from analysis.fixture import FolderTest, capture, write_file
 from jobs import lint
 
 HOME = "/ho" "me/somebody/data"
@@ -13,9 +13,7 @@ UNFINISHED = "TO" "DO"
 
 class RuleTest(FolderTest):
     def violations(self, path, text):
-        file = self.folder / path
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text)
+        file = write_file(self.folder / path, text)
         readme = file.parent / "README.md"
         readme.write_text("A folder.\n")
         return lint.lint(self.folder, {path, str(readme.relative_to(self.folder))})

@@ -10,7 +10,7 @@ import time
 import unittest
 from pathlib import Path
 
-from analysis.fixture import FolderTest, capture, wait_for
+from analysis.fixture import FolderTest, capture, wait_for, write_file
 from jobs import run_tests
 
 JOBS = Path(__file__).resolve().parent
@@ -73,13 +73,8 @@ class ProgramTest(FolderTest):
         mpirun.chmod(0o755)
 
     def program(self, name, body, source="", tests="tests"):
-        path = self.build / tests / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("#!/bin/bash\n" + body)
-        path.chmod(0o755)
-        cc = self.root / f"{name}.cc"
-        cc.parent.mkdir(parents=True, exist_ok=True)
-        cc.write_text(source)
+        write_file(self.build / tests / name, "#!/bin/bash\n" + body, executable=True)
+        write_file(self.root / f"{name}.cc", source)
 
     def passing(self, number=1):
         return "".join(f"echo '{OK.format(f'A.t{i}')}'\n" for i in range(number)) + f"echo '{ran(number)}'\n"

@@ -4,21 +4,16 @@ import os
 import re
 import signal
 import subprocess
-import sys
-import time
 from unittest import mock
 
-from jobs.sweep_test import JOBS, FakeDriver
+from analysis.fixture import wait_for, write_file
+from jobs.sweep_test import FakeDriver
 
 
 class ScriptTest(FakeDriver):
     def submit(self, cluster, *more):
-        path = self.root / "cluster.toml"
-        path.write_text(cluster)
-        done = subprocess.run([sys.executable, str(JOBS / "slurm.py"), str(self.file), str(path), "--build", str(self.root / "build"),
-                               "--results", str(self.results), *more], env=self.environment, text=True, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT)
-        return done.returncode, done.stdout
+        path = write_file(self.root / "cluster.toml", cluster)
+        return self.sweep("", path, *more, program="slurm.py")
 
     def test_a_script_works_by_hand_and_leaves_out_what_is_done(self):
         self.write('[[grid]]\nskew = ["iid", "fail", "label"]\n')
@@ -69,8 +64,7 @@ class ScriptTest(FakeDriver):
         node = "".join(f"{cpu % 2},{cpu % 2},{cpu % 256},{cpu}\n" for cpu in range(512))
         for name, text in (("lscpu", f"echo '# Node,Socket,Core,CPU\n{node}'"), ("scontrol", ""),
                            ("taskset", 'if [ $1 = -cp ]; then echo "list: 8,9-135,264-391"; else shift 2; exec "$@"; fi')):
-            (self.bin / name).write_text(f"#!/bin/sh\n{text}\n")
-            (self.bin / name).chmod(0o755)
+            write_file(self.bin / name, f"#!/bin/sh\n{text}\n", executable=True)
         self.write(f'[[grid]]\nskew = "fail"\nworkers = 2\nseed = {list(range(8))}\n')
         self.submit('time = "1:00"\nranks-per-node = 16\nthreads-per-rank = 8\ngpus-per-rank = 1\n', "--dry-run")
         job = {**self.environment, "PATH": f"{self.bin}:{os.environ['PATH']}", "SLURM_ARRAY_JOB_ID": "7", "SLURM_ARRAY_TASK_ID": "1",
@@ -90,9 +84,7 @@ class ScriptTest(FakeDriver):
         self.submit('time = "00:10:00"\n', "--dry-run")
         by_hand = {**self.environment, "PATH": f"{self.bin}{os.pathsep}{os.environ['PATH']}"}
         with subprocess.Popen(["bash", self.results / "trial/slurm/1.sh"], env=by_hand) as script:
-            while not (self.bin / "hangs").exists():
-                self.assertIsNone(script.poll())
-                time.sleep(0.01)
+            wait_for(lambda: (self.bin / "hangs").exists() or self.assertIsNone(script.poll()))
             script.send_signal(signal.SIGUSR1)
         self.assertEqual(script.returncode, 42)
         self.assertTrue((self.bin / "stopped").exists())
@@ -137,8 +129,7 @@ class ScriptTest(FakeDriver):
 
     def test_variables_of_the_shell_do_not_override_the_cluster_file(self):
         for name in ("sbatch", "squeue"):
-            (self.bin / name).write_text('#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >>"$(dirname "$0")/seen"\n')
-            (self.bin / name).chmod(0o755)
+            write_file(self.bin / name, '#!/bin/sh\n{ printf "%s\\n" "$@"; env; } >>"$(dirname "$0")/seen"\n', executable=True)
         self.write('[[grid]]\nskew = "iid"\n')
         (self.results / "trial/slurm").mkdir(parents=True)
         shell = dict.fromkeys(("SBATCH_TIMELIMIT", "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SQUEUE_PARTITION", "SLURM_CONF"), "1")

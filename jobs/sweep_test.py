@@ -11,7 +11,7 @@ import zlib
 from pathlib import Path
 
 from analysis.example_results import write_example
-from analysis.fixture import FolderTest, capture, wait_for
+from analysis.fixture import FolderTest, capture, wait_for, write_file
 
 JOBS = Path(__file__).resolve().parent
 
@@ -97,8 +97,7 @@ class FakeDriver(FolderTest):
         self.bin = self.root / "build/bin"
         self.bin.mkdir(parents=True)
         for name, text in (("train", TRAIN), ("mpirun", MPIRUN), ("finish.py", FINISH), ("built", "first")):
-            (self.bin / name).write_text(text)
-            (self.bin / name).chmod(0o755)
+            write_file(self.bin / name, text, executable=True)
         self.file = self.root / "sweep.toml"
         self.results = self.root / "results/runs"
 

@@ -12,8 +12,7 @@ ROW = "relu/forward/lenet.relu1/n:8/host/own/hot"
 
 
 def run(program, *arguments):
-    return subprocess.run([str(BUILD / program), *arguments], cwd=ROOT, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          timeout=120)
+    return subprocess.run([str(BUILD / program), *arguments], cwd=ROOT, text=True, capture_output=True, timeout=120)
 
 
 class BenchKernelsTest(FolderTest):

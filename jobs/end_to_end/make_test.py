@@ -10,7 +10,7 @@ from pathlib import Path
 
 import h5py
 
-from analysis.fixture import BUILD, ROOT, FolderTest, capture
+from analysis.fixture import BUILD, ROOT, FolderTest, capture, write_file
 
 PROGRAMS = [Path(path).name for path in ("bin/train", "bin/topology", "bin/partition", "bin/prepare",
                                          "bin/comm_bench", "bin/bench_kernels")]
@@ -109,8 +109,7 @@ class Make(InAFolder):
 
     def test_setup_explains_how_to_proceed_without_root(self):
         compiler = self.folder / "jobs/lacks_fmt"
-        compiler.write_text('#!/bin/sh\ncase "$*" in *-lfmt*) echo "cannot find -lfmt"; exit 1 ;; esac\nexec c++ "$@"\n')
-        compiler.chmod(0o755)
+        write_file(compiler, '#!/bin/sh\ncase "$*" in *-lfmt*) echo "cannot find -lfmt"; exit 1 ;; esac\nexec c++ "$@"\n', executable=True)
         said = self.call("make", "run", "APT=no", "CXX=jobs/lacks_fmt", fails=True, CONDA_PREFIX="/conda/base")
         self.assertRegex(said, r"(?s)fmt: cannot find -lfmt.*/conda/base.*install.* libfmt-dev.*make deps ONLY='[^']*fmt")
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from unittest import mock
 
 from analysis import gpu_model
-from analysis.fixture import BUILD, ROOT
+from analysis.fixture import BUILD, ROOT, FolderTest, write_file
 from jobs.gpu import cuda_build, cuda_report, cuda_resources, cuda_tools, ptx_text, sass
 
 SASS = """
@@ -92,7 +92,7 @@ USAGE = """Resource usage:
 """
 
 
-class ReadersTest(unittest.TestCase):
+class ReadersTest(FolderTest):
     def test_machine_code(self):
         functions = sass.parse(SASS)
         self.assertEqual(list(functions), ["_Z1fPf", "_Z1gPf"])
@@ -143,11 +143,10 @@ class ReadersTest(unittest.TestCase):
             cuda_tools.find_tool("no_such_tool", [])
 
     def test_a_tool_in_a_wheel(self):
-        with tempfile.TemporaryDirectory() as folder:
-            tool = Path(folder) / "nvidia/cu13/bin/no_such_tool"
-            tool.parent.mkdir(parents=True)
-            tool.touch()
-            self.assertEqual(cuda_tools.find_tool("no_such_tool", ["", folder]), tool)
+        tool = self.folder / "nvidia/cu13/bin/no_such_tool"
+        tool.parent.mkdir(parents=True)
+        tool.touch()
+        self.assertEqual(cuda_tools.find_tool("no_such_tool", ["", self.folder]), tool)
 
 
 class ModelTest(unittest.TestCase):
@@ -174,7 +173,7 @@ class ModelTest(unittest.TestCase):
         self.assertEqual(gpu_model.predict(gpu, 1, 1, 1, 32 * 4 * 108 * 1.41e9, False), gpu_model.Prediction(1, "issue"))
 
 
-class RulesTest(unittest.TestCase):
+class RulesTest(FolderTest):
     def kernel(self, name="f_v2_kernel", folder="kernels/f", usage=None, **code):
         return cuda_resources.Kernel(name, name, folder, folder + "/f_v2.cu", "sm_80", usage or cuda_tools.Usage(32), sass.Summary(**code))
 
@@ -208,14 +207,12 @@ class RulesTest(unittest.TestCase):
         self.assertIn("there is no kernel c*", cuda_resources.check_all(kernels, {"c*": {}})[-1])
 
     def test_invalid_expectations_are_reported(self):
-        with tempfile.TemporaryDirectory() as root:
-            path = Path(root) / "kernels/resources.toml"
-            path.parent.mkdir(parents=True)
-            path.write_text("[a]\nload = 16\n[b]\nloads = true\n[c]\nloads = 16\n")
-            _, problems = cuda_resources.load_expectations(Path(root))
-            self.assertEqual(len(problems), 2, problems)
-            path.write_text("[a\n")
-            self.assertEqual(len(cuda_resources.load_expectations(Path(root))[1]), 1)
+        path = self.folder / "kernels/resources.toml"
+        write_file(path, "[a]\nload = 16\n[b]\nloads = true\n[c]\nloads = 16\n")
+        _, problems = cuda_resources.load_expectations(self.folder)
+        self.assertEqual(len(problems), 2, problems)
+        path.write_text("[a\n")
+        self.assertEqual(len(cuda_resources.load_expectations(self.folder)[1]), 1)
 
 
 @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)

@@ -1,11 +1,10 @@
 """Tests gpu_run.py: its error without a GPU, and its logs with a mocked one."""
 
 import shutil
-import subprocess
 import sys
 from unittest import mock
 
-from analysis.fixture import FolderTest
+from analysis.fixture import FolderTest, capture, write_file
 from jobs.gpu import gpu_run
 
 
@@ -15,9 +14,8 @@ class GpuRunTest(FolderTest):
         if not reason:
             self.skipTest("a GPU is present")
         for what in ("check", "test", "bench"):
-            done = subprocess.run([sys.executable, "-m", gpu_run.__name__, what, "--results", str(self.folder / "none")], text=True,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-            self.assertEqual((done.returncode, done.stdout), (1, f"gpu_run: {reason}\n"))
+            done = capture([sys.executable, "-m", gpu_run.__name__, what, "--results", self.folder / "none"])
+            self.assertEqual(done, (1, f"gpu_run: {reason}\n"))
         self.assertFalse((self.folder / "none").exists())
 
     def test_a_missing_driver_is_named(self):
@@ -27,11 +25,7 @@ class GpuRunTest(FolderTest):
             self.assertIn("no nvcc", gpu_run.why_no_gpu("libno_such_driver.so.1"))
 
     def script(self, name, body):
-        path = self.folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("#!/bin/sh\n" + body)
-        path.chmod(0o755)
-        return path
+        return write_file(self.folder / name, "#!/bin/sh\n" + body, executable=True)
 
     def run_main(self, what, *more):
         with mock.patch.object(gpu_run, "why_no_gpu", return_value=""):
