@@ -129,7 +129,7 @@ class Campaign:
                     self.control.fail(f"item {table['item']}, {table['sweep']}: {error}")
 
     def has_data(self, item, options):
-        """Returns whether the data set of these options is on this machine, and if not, prints how to get it once per item."""
+        """Returns whether the dataset of these options is on this machine, and if not, prints how to get it once per item."""
         advice = missing_data(self.programs.train, options.get("dataset", False), options.get("data", False))
         if advice and item not in self.skipped:
             self.skipped.add(item)
@@ -270,7 +270,7 @@ def run(options, control):
             raise sweep_file.SweepError(f"a campaign is already running in this clone ({Path(lock.name).read_text()})") from None
         lock.truncate(0)
         print(f"process {os.getpid()} on {os.uname().nodename}", end="", file=lock, flush=True)
-        # A copy of the driver is safe from rebuilds. It looks for data sets in ../share.
+        # A copy of the driver is safe from rebuilds. It looks for datasets in ../share.
         (RESULTS / "share").unlink(missing_ok=True)
         (RESULTS / "share").symlink_to((options.build / "share").resolve())
         campaign = Campaign(options, Path(shutil.copy(train, RESULTS / "bin")), control)

@@ -54,11 +54,10 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
     ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
     if (const Streams* streams = feed_->streams()) {
-      ctx_->record("stream_rate", "samples that arrive in a second", [streams](int i) { return streams->rate(i); });
+      ctx_->record("stream_rate", "arriving samples per second", [streams](int i) { return streams->rate(i); });
       ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
                    [streams](int i) { return streams->buffered(i); });
-      ctx_->record("stream_wait", "time for which the worker has waited for samples, in s",
-                   [streams](int i) { return streams->waited(i); });
+      ctx_->record("stream_wait", "time spent waiting for samples, in s", [streams](int i) { return streams->waited(i); });
       ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
     }
     algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);

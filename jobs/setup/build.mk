@@ -201,7 +201,7 @@ $(BUILD)/bin/prepare: partitions/prepare.sh
 	{ cat $<; echo "# $$(realpath --relative-to=$(BUILD) .)"; } >$@
 	chmod +x $@
 
-# Programs look for data sets in ../share/datasets.
+# Programs look for datasets in ../share/datasets.
 $(PROGRAMS): | $(if $(DEPS),$(BUILD)/share)
 $(BUILD)/share: always
 	mkdir -p $(@D)

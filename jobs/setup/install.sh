@@ -35,7 +35,7 @@ case $mpicxx in
 esac
 [[ $($cxx --version 2>/dev/null) = *clang* ]] && compiler=clang || compiler=compiler
 parts="$compiler $mpi hdf5 onednn gtest benchmark cli11 fmt zlib python"
-[ -n "${DATA:-}" ] || parts+=" fashion_mnist"  # DATA may hold any data set
+[ -n "${DATA:-}" ] || parts+=" fashion_mnist"  # DATA may hold any dataset
 [ "${OPTIONAL:-}" != all_but_python ] || parts=python
 # Only root can start Slurm's daemons for the tests. They are not installed on a laptop.
 [ "${CI:-}" != true ] || is_optional tools || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null || parts+=" slurm"

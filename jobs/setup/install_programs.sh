@@ -10,7 +10,7 @@ home=$prefix/libexec/skewbench
 stop() { echo "install: $*" >&2; exit 1; }
 is_ours() { [[ $(readlink "$1") = ../libexec/skewbench/* ]]; }
 
-# Removes only what was installed. Data sets that were added later stay.
+# Removes only what was installed. Datasets that were added later stay.
 uninstall() {
   for link in "$prefix"/bin/skewbench*; do ! is_ours "$link" || rm "$link"; done
   (cd "$home" && xargs -0 rm -f <manifest)

@@ -29,7 +29,7 @@ class Injection {
       : ctx_(ctx), sharers_(sharers), shared_(shared), messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
         channel_(ctx.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
         bytes_(ctx.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
-    ctx.record("injected_bytes", "sent so far as samples, in bytes", [this](int i) { return *bytes(i); });
+    ctx.record("injected_bytes", "bytes of samples sent so far", [this](int i) { return *bytes(i); });
   }
 
   /// Returns the local workers' batches, extended by the samples they receive. Valid until the next call.
@@ -92,7 +92,7 @@ class AdaptiveTopK {
       const auto k = std::max<int64_t>(1, static_cast<int64_t>(share * static_cast<double>(tensor.length)));
       parts_.push_back({tensor.offset, tensor.length, is_whole ? tensor.length : k, is_whole});
     }
-    ctx.record("steps_cut", "steps so far in which the largest coordinates alone were sent", [this](int i) { return of(i)[1]; });
+    ctx.record("steps_cut", "steps so far that sent only the top-k coordinates", [this](int i) { return of(i)[1]; });
   }
 
   /// Returns sum_i weight[i] gradient(i) in the first ctx.exchanged() elements of ctx.gradient(), or null in a dense step.
