@@ -12,12 +12,16 @@ import hashlib
 import itertools
 import multiprocessing
 import os
+import runpy
 import signal
 import sys
 import time
 import warnings
 import zlib
 from pathlib import Path
+
+if not __package__:  # started by path
+    runpy.run_path(str(Path(__file__).resolve().parent.parent / "jobs/bootstrap.py"))
 
 from jobs import launch  # before h5py: see analysis/__init__.py
 
