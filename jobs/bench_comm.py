@@ -1,8 +1,12 @@
 """Starts build/bin/comm_bench under the matching MPI launcher: python -m jobs.bench_comm [--build build] [-np N] OPTIONS"""
 
 import argparse
+import runpy
 import sys
 from pathlib import Path
+
+if not __package__:  # started by path
+    runpy.run_path(str(Path(__file__).resolve().with_name("bootstrap.py")))
 
 from jobs import launch
 

@@ -9,11 +9,15 @@ import contextlib
 import json
 import os
 import re
+import runpy
 import shutil
 import statistics
 import subprocess
 import sys
 from pathlib import Path
+
+if not __package__:  # started by path
+    runpy.run_path(str(Path(__file__).resolve().with_name("bootstrap.py")))
 
 from jobs import launch
 

@@ -5,11 +5,15 @@ peak memory cannot be reset. A missed requirement is only reported. A wrong resu
 """
 
 import argparse
+import runpy
 import statistics
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+if not __package__:  # started by path
+    runpy.run_path(str(Path(__file__).resolve().with_name("bootstrap.py")))
 
 from jobs import launch
 from jobs.launch import run
