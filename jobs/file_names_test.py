@@ -6,7 +6,7 @@ import unittest
 from unittest import mock
 
 from analysis import case_state, file_names, sweep_file
-from jobs.end_to_end.train_cli_test import TrainTest, small  # needs "bin/train"
+from jobs.end_to_end.train_cli_test import TrainTest, small
 from jobs.sweep_test import FakeDriver, stem
 
 CASE = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1"

@@ -193,7 +193,8 @@ def targets(run, build, cuda):
     if run.program:
         return [run.program.relative_to(build)]
     text = run.source.read_text(encoding="utf-8") if run.source else ""
-    return [name for name in re.findall(r'"((?:cuda_on_cpu/)?bin/\w+)"', text) if cuda != "none" or not name.startswith("cuda")]
+    driver = ["bin/train"] if re.search(r"\bTRAIN\b|from jobs\.end_to_end\.", text) else []  # imported from a fixture
+    return [name for name in driver + re.findall(r'"((?:cuda_on_cpu/)?bin/\w+)"', text) if cuda != "none" or not name.startswith("cuda")]
 
 
 class Runner:

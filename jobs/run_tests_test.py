@@ -115,6 +115,8 @@ class ProgramTest(FolderTest):
         self.assertEqual(self.run_all("--only", "Sums.test_a")[2], "1 passed, 0 failed, 0 skipped")
         targets = self.run_all("--only", "Sum", "--targets")[1].split()
         self.assertEqual(targets, [f"{self.build}/{name}" for name in ("bin/train", "tests/kernels/a_test")])
+        write_file(self.root / "jobs/d_test.py", "from fixture import TRAIN\n")
+        self.assertEqual(self.run_all("--only", "d_test", "--targets")[1].split(), [f"{self.build}/bin/train"])
 
     def test_nothing_is_left_in_the_temporary_folder(self):
         self.program("kernels/a_test", "mktemp -d > left\nkill -9 $$\n")

@@ -51,7 +51,7 @@ int run(int argc, char** argv) {
   CommandLine line;
   try {  // All ranks have the same command line, so only rank 0 prints.
     line = parse_command_line({argv + 1, argv + argc});
-    if (!line.remark.empty() && is_rank_zero()) fmt::print(stderr, "train: {}\n", line.remark);
+    if (!line.remark.empty() && is_rank_zero()) fmt::print(stderr, "note: {}\n", line.remark);
     if (!line.queries.empty()) {
       const std::string answer = answer_queries(line);
       if (is_rank_zero()) fmt::print("{}", answer);

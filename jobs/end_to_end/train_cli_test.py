@@ -315,3 +315,9 @@ class Files(TrainTest):
             write_images(self.folder / "data", **changes)
             self.assert_refused(sentence, *options)
         self.assert_refused("(missing|directory|folder)", "--data", str(self.folder / "nowhere"))
+
+
+class RenamedValues(TrainTest):
+    def test_the_remark_does_not_look_like_an_error(self):
+        code, _, errors = self.run_train(*small(**{"if-changed": "go-on"}), "--show-case")
+        self.assertEqual((code, errors), (0, "note: --if-changed go-on is now called resume\n"))
