@@ -94,6 +94,17 @@ def load_table(name):
         raise BadTable(f"{path.name} lacks {missing}, or names a column {missing} that its CSV does not have") from None
 
 
+def read_sweep(path, children=()):
+    """Returns a sweep file's contents, with the reason and defaults that it inherits through `like`. Raises SweepError."""
+    content = read_toml(path)
+    if not isinstance(like := content.get("like"), str) or not isinstance(defaults := content.get("defaults", {}), dict):
+        return content
+    if like in children:
+        raise SweepError(f"{path}: like = '{like}' forms a cycle")
+    parent = read_sweep(SWEEPS / f"{like}.toml", (*children, like))
+    return {"reason": parent.get("reason"), **content, "defaults": parent.get("defaults", {}) | defaults}
+
+
 def _read_table(name, path):
     content = read_toml(path)
     if "like" in content:
@@ -102,7 +113,7 @@ def _read_table(name, path):
     seeds = content["seeds"] if isinstance(content["seeds"], list) else list(range(1, content["seeds"] + 1))
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     small = SWEEPS / f"{name}-small.toml"
-    replaced = set(read_toml(small)["defaults"]) if small.is_file() else set()
+    replaced = set(read_sweep(small)["defaults"]) if small.is_file() else set()
     table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
                   against, replaced, content.get("notes", []), content.get("axis", "skew"))
     for row in content["row"]:

@@ -74,6 +74,11 @@ class SweepTest(FolderTest):
         self.assertEqual((defaults["lr"], defaults["seed"]), (0.02, 7))
         self.assertFalse([grid for grid in grids if "lr" in grid or "seed" in grid])
 
+    def test_a_sweep_inherits_and_overrides_defaults(self):
+        (self.folder / "a.toml").write_text('like = "relaysum-table2-small"\ndefaults.batch = 3\n')
+        defaults = published.read_sweep(self.folder / "a.toml")["defaults"]
+        self.assertEqual((defaults["batch"], defaults["workers"], defaults["model"]), (3, 8, "lenet"))
+
     def test_the_driver_accepts_every_small_sweep(self):
         twins = sorted(published.SWEEPS.glob("*-small.toml"))
         self.assertGreater(len(twins), 10)

@@ -15,7 +15,7 @@ from analysis import file_names, published
 from analysis.toml_file import SweepError, read_toml
 
 TOP = {"name": str, "reason": str, "ranks": int, "timeout": (int, float), "defaults": dict, "grid": list, "tune": dict, "target": dict,
-       "mpi": dict, "source": str, "finding": list, "table": str, "brief": str, "next": str}
+       "mpi": dict, "source": str, "finding": list, "table": str, "brief": str, "next": str, "like": str}
 
 LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not driver options
 ROOT = Path(__file__).resolve().parent.parent
@@ -180,7 +180,7 @@ def _check_options(table, where, known, lists):
 
 def load(path):
     """Reads a sweep file and validates its structure, but not the driver options."""
-    table = read_toml(path)
+    table = published.read_sweep(path)
     for name, value in table.items():
         if name not in TOP:
             raise unknown(f"key in {path}", name, list(TOP))
