@@ -20,6 +20,7 @@ class UserSettingsTest(FakeDriver):
     def test_every_script_starts_with_a_safe_path_and_foreign_modules(self):
         for name in ("jobs", "analysis", "launch", "numpy", "h5py", "matplotlib"):
             (self.root / f"{name}.py").write_text("raise ImportError('a foreign module')")
+        (self.root / "build/bin/comm_bench").symlink_to("/bin/true")  # bench_comm.py passes --help on
         scripts = [path for path in JOBS.glob("*.py") if b"\nif not __package__" in path.read_bytes()]
         for line in [[JOBS / "train", "--build", "build", "--list"], *([script, "--help"] for script in scripts)]:
             with self.subTest(line[0].name):

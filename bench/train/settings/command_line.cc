@@ -45,7 +45,7 @@ std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
   return groups;
 }
 
-const Option& find_option(const std::string& dashed_name) {
+Option find_option(const std::string& dashed_name) {
   static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
   std::vector<std::string> known;
   for (const OptionGroup& group : groups)
@@ -61,7 +61,7 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
     const std::string word = words[i] == "-h" ? "--help" : words[i];
     REQUIRE(word.starts_with('-'), "'{}' is not an option; options start with --", word);
     const std::size_t equals = word.find('=');
-    const Option& option = find_option(word.substr(0, equals));
+    const Option option = find_option(word.substr(0, equals));
     const bool is_last = i + 1 == words.size();
     std::string value = "true";
     if (equals != std::string::npos) {
