@@ -5,7 +5,6 @@
 //
 // Weights and biases start uniform in +-1/sqrt(fan-in), as in PyTorch. The sources have no norm; here one follows each convolution.
 #include <algorithm>
-#include <cmath>
 
 #include "bench/train/models/models.h"
 
@@ -16,25 +15,19 @@ void lenet5_padded_by(int64_t padding, Architecture& net, int classes) {
   const int64_t least = 16 - 2 * padding;
   REQUIRE(std::min(net.shape(0).h, net.shape(0).w) >= least, "images of {}x{} are too small for this network: it needs {}x{} pixels",
           net.shape(0).h, net.shape(0).w, least, least);
-  auto uniform = [](int64_t inputs) { return Initial{Initial::uniform, 1 / std::sqrt(static_cast<double>(inputs))}; };
   auto stage = [&](const std::string& name, int at, int64_t channels, int64_t pad) {
-    const Initial initial = uniform(25 * net.shape(at).c);
     const bool has_norm = net.has_norm();
-    at = net.conv_norm(name, at,
-                       {.channels = channels, .size = 5, .pad = pad, .relu = has_norm, .initial = initial, .initial_bias = initial});
+    at = net.conv_norm(name, at, {.channels = channels, .size = 5, .pad = pad, .relu = has_norm});
     at = net.pool(name + ".pool", at, {.kind = pooling::Kind::max, .window = 2, .stride = 2});
     return has_norm ? at : net.relu(name + ".relu", at);  // ReLU commutes with the maximum and has a quarter of the work after it
-  };
-  auto linear = [&](const char* name, int at, int64_t outputs, bool relu) {
-    const Initial initial = uniform(net.shape(at).size());
-    return net.linear(name, at, {.outputs = outputs, .relu = relu, .initial = initial, .initial_bias = initial});
   };
 
   int at = stage("stage1", 0, 6, padding);
   at = stage("stage2", at, 16, 0);
-  at = linear("hidden1", at, 120, true);
-  at = linear("hidden2", at, 84, true);
-  linear("output", at, classes, false);
+  at = net.linear("hidden1", at, {.outputs = 120, .relu = true});
+  at = net.linear("hidden2", at, {.outputs = 84, .relu = true});
+  net.linear("output", at, {.outputs = classes});
+  net.start_from_fan_in(/*with_biases=*/true);
 }
 
 const RegisteredModel kLenet5({"lenet5",
