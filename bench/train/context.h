@@ -228,26 +228,11 @@ class Context {
   };
   /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
   /// given order. out may be one of the x_k.
-  void combine(std::initializer_list<Term> terms, T* out) { combine(terms, out, layout_.statistics_begin()); }
-  /// The same over the first `end` elements.
-  void combine(std::initializer_list<Term> terms, T* out, int64_t end) {
-    const auto& tensors = layout_.tensors();
-    const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
-    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
-      const Tensor& tensor = tensors[t];
-      const auto is_alike = [&](const Tensor& other) {
-        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
-      };
-      while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
-      const int64_t next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
-      std::vector<mix::Input<T>> inputs;
-      for (const Term& term : terms) inputs.push_back({term.x + tensor.offset, 1, static_cast<T>(weight_of(term, tensor))});
-      mix::mix<T>(memory(), inputs, next - tensor.offset, out + tensor.offset, 1);
-    }
-  }
-
-  /// The same over the exchanged elements.
-  void combine_exchanged(std::initializer_list<Term> terms, T* out) { combine(terms, out, exchanged()); }
+  void combine_parameters(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, layout_.statistics_begin()); }
+  /// The same over all that a message carries: the parameters and, with --running-stats mixed, the running statistics.
+  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, exchanged()); }
+  /// The same over the whole vector, whatever --running-stats says.
+  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, layout_.size()); }
 
   void copy(const T* from, T* to) { copy(from, to, layout_.size()); }
   void copy(const T* from, T* to, int64_t count) { memory().copy(to, from, count * static_cast<int64_t>(sizeof(T))); }
@@ -328,6 +313,22 @@ class Context {
     task_.settle();
     for (const Loss& loss : pending_losses_) record_loss(loss);
     pending_losses_.clear();
+  }
+
+  void combine_prefix(std::initializer_list<Term> terms, T* out, int64_t end) {
+    const auto& tensors = layout_.tensors();
+    const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
+    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
+      const Tensor& tensor = tensors[t];
+      const auto is_alike = [&](const Tensor& other) {
+        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
+      };
+      while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
+      const int64_t next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
+      std::vector<mix::Input<T>> inputs;
+      for (const Term& term : terms) inputs.push_back({term.x + tensor.offset, 1, static_cast<T>(weight_of(term, tensor))});
+      mix::mix<T>(memory(), inputs, next - tensor.offset, out + tensor.offset, 1);
+    }
   }
 
   double weight_of(const Term& term, const Tensor& tensor) const {

@@ -45,6 +45,13 @@ struct TunableParameter {
   std::vector<std::string> values;  ///< ordered from most to least communication; includes the default
 };
 
+/// An option that an algorithm does not support.
+struct Rejection {
+  std::string option;  ///< "optimizer" or "momentum-kind": every value but the default; "running-stats=mixed": that value
+  std::string reason;  ///< completes "NAME does not support --OPTION VALUE: "
+  std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
+};
+
 /// The registration of an algorithm. The command line, --list, case strings and tests are derived from it.
 struct AlgorithmEntry {
   std::string name;  ///< must match the file name
@@ -52,6 +59,7 @@ struct AlgorithmEntry {
   void (*runs_on)(const topology::Topology&);
   std::string tested_on;  ///< a topology for 3 to 8 workers, also suggested in errors
   std::vector<Parameter> parameters{};
+  std::vector<Rejection> rejects{};
   const char* before_mixing = nullptr;  ///< name of the vectors that still hold the local step's result after step(), for --eval-point
   bool tolerates_message_loss = false;  ///< allows --drop; set it if the source defines how to handle a lost message
   bool has_own_weights = false;         ///< ignores the topology's mixing weights, so --weights is rejected
@@ -73,6 +81,9 @@ struct ChosenAlgorithm {
   const AlgorithmEntry* below = nullptr;  ///< the algorithm that the parameter `over` names
 };
 ChosenAlgorithm find_algorithm(const std::string& text);
+
+/// Returns why the algorithm, or the one below it, rejects a value of an option, otherwise "". `value` must not be the default.
+std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value);
 
 /// Throws if the algorithm does not support the topology. Returns a warning if its mixing weights may cause divergence, otherwise "".
 std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topology& topology);

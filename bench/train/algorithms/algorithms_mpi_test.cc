@@ -169,6 +169,10 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
       }
       if (workers != 5) continue;
       for (const char* of_optimizer : {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", kStreams}) {
+        if (rejects(algorithm, of_optimizer)) {
+          EXPECT_THROW(parse_case(case_of(entry, algorithm, workers, std::string("0.03") + of_optimizer)), Error);
+          continue;
+        }
         Problem other(case_of(entry, algorithm, workers, std::string("0.03") + of_optimizer), 3, {0.5, 2}, {1.5, 0});
         SCOPED_TRACE(other.settings.case_string);
         expect_equal(other.run(20), other.formula(formula->second, 20));

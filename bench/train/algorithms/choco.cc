@@ -30,11 +30,11 @@ struct Choco : Algorithm {
 
   void gossip() {
     const double step = ctx.parameters().number("step");
-    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i), ctx.exchanged()); });
+    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {step, sum(i)}, {-step, hat(i)}}, ctx.x(i)); });
   }
 
   void send_differences() {
-    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i), ctx.exchanged()); });
+    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {-1, hat(i)}}, difference(i)); });
     messages.run(/*phase=*/0, difference);
     messages.add({{weights, sum}, {own, hat}});
   }

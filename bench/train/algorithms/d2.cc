@@ -54,17 +54,17 @@ struct D2 : Algorithm {
 
   void step() override {
     gossip.average([&](int i) { prepare(i, half(i), correction(i)); }, {{half, ctx.x}});
-    ctx.for_each_worker([&](int i) { ctx.combine({{1, ctx.x(i)}, {-1, half(i)}, {1, correction(i)}}, correction(i)); });
+    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, half(i)}, {1, correction(i)}}, correction(i)); });
   }
 
   void prepare(int i, T* h, T* c) {
     local.take(i, h);
-    if (form == "slope") ctx.combine({{ctx.change_of_lr(), c}}, c);
+    if (form == "slope") ctx.combine_parameters({{ctx.change_of_lr(), c}}, c);
     if (update) {
-      ctx.combine({{1, c}, {1 - ctx.change_of_lr(), (*update)(i)}}, c);
-      ctx.combine({{1, h}, {-1, ctx.x(i)}}, (*update)(i));
+      ctx.combine_parameters({{1, c}, {1 - ctx.change_of_lr(), (*update)(i)}}, c);
+      ctx.combine_parameters({{1, h}, {-1, ctx.x(i)}}, (*update)(i));
     }
-    ctx.combine({{1, h}, {1, c}}, h);
+    ctx.combine_parameters({{1, h}, {1, c}}, h);
   }
 };
 

@@ -51,7 +51,7 @@ struct DataQuantization : Algorithm {
       if (!sends_difference) return;
       ctx.loss_and_gradient(i, ctx.x(i), batch, difference(i));
       gradient_of(i, i, message, ctx.gradient());
-      ctx.combine_exchanged({{1, difference(i)}, {-1, ctx.gradient()}}, difference(i));
+      ctx.combine_with_mixed_statistics({{1, difference(i)}, {-1, ctx.gradient()}}, difference(i));
     });
     ctx.exchange().run(/*phase=*/0, {up});
     T* const gradient = sum(ctx.first());
@@ -61,7 +61,7 @@ struct DataQuantization : Algorithm {
       const exchange::Slice message =
           j == 0 ? exchange::Slice{messages[0].data(), std::ssize(messages[0])} : ctx.exchange().received(up, j, 0);
       ctx.record_loss(0, gradient_of(0, j, {message.as<std::byte>(), static_cast<std::size_t>(message.count)}, ctx.gradient()));
-      ctx.combine({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient, ctx.layout().size());
+      ctx.combine_with_all_statistics({{1, gradient}, {1.0 / ctx.workers(), ctx.gradient()}}, gradient);
     }
     if (server.is_here()) local.update(0, gradient, ctx.x(0));
     server.broadcast(ctx.layout().size());

@@ -45,7 +45,7 @@ struct Dgc : Algorithm {
     ctx.zero(sum, ctx.exchanged());
     updates.add(ctx.first(), /*with_own=*/true, [&](int64_t) { return parts; }, sum);
     ctx.for_each_worker(
-        [&](int i) { ctx.combine_exchanged({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i)); });
+        [&](int i) { ctx.combine_with_mixed_statistics({{1, ctx.x(i)}, {is_official ? -ctx.lr() / ctx.workers() : 1, sum}}, ctx.x(i)); });
   }
 
   void accumulate_step(int i) {

@@ -25,20 +25,20 @@ struct GradientTracking : Algorithm {
     if (tracks_updates) gossip.average([&](int i) { track_update(i); }, {{moved, ctx.x}, {tracked, averaged}});
     else gossip.average([&](int i) { track_gradient(i); }, {{ctx.x, moved}, {tracked, averaged}});
     ctx.for_each_worker([&](int i) {
-      ctx.combine({{1, averaged(i)}, {-1, tracked(i)}, {1, correction(i)}}, correction(i));
+      ctx.combine_parameters({{1, averaged(i)}, {-1, tracked(i)}, {1, correction(i)}}, correction(i));
       if (!tracks_updates) local.update_from(i, moved(i), tracked(i), ctx.x(i));
     });
   }
 
   void track_update(int i) {
     local.take(i, moved(i));
-    ctx.combine({{1, moved(i)}, {-1, ctx.x(i)}, {1, correction(i)}}, tracked(i));
-    ctx.combine({{1, moved(i)}, {1, correction(i)}}, moved(i));
+    ctx.combine_parameters({{1, moved(i)}, {-1, ctx.x(i)}, {1, correction(i)}}, tracked(i));
+    ctx.combine_parameters({{1, moved(i)}, {1, correction(i)}}, moved(i));
   }
 
   void track_gradient(int i) {
     ctx.train(i, ctx.x(i), tracked(i));
-    ctx.combine({{1, tracked(i)}, {1, ctx.x(i), Context<T>::Times::decay}, {1, correction(i)}}, tracked(i));
+    ctx.combine_parameters({{1, tracked(i)}, {1, ctx.x(i), Context<T>::Times::decay}, {1, correction(i)}}, tracked(i));
   }
 };
 

@@ -34,9 +34,9 @@ struct QgDsgdmN : Algorithm {
     ctx.for_each_worker([&](int i) {
       T *x = ctx.x(i), *momentum = local.momentum(i);
       const double length = is_adam ? ctx.distance(x, averaged(i)) : 0;
-      ctx.combine({{1, x}, {-1, averaged(i)}}, x);  // rounded once
+      ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, x);  // rounded once
       if (is_adam) follow(i, length);
-      else ctx.combine({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
+      else ctx.combine_parameters({{mu, momentum}, {1 - mu, x, Context<T>::Times::per_rate}}, momentum);
       ctx.copy(averaged(i), x);
     });
   }
@@ -51,7 +51,7 @@ struct QgDsgdmN : Algorithm {
   /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient. The learning rate of 0 skips the step.
   void follow(int i, double length) {
     T* u = ctx.x(i);
-    ctx.combine({{1 / (length + 1e-8), u}}, u);
+    ctx.combine_parameters({{1 / (length + 1e-8), u}}, u);
     ctx.step_of({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {local.momentum(i), !has_local_first},
                 {local.second_moment(i)});
   }

@@ -19,13 +19,13 @@ struct RelaySgdGrad : Algorithm {
   void step() override {
     const auto prepare = [&](int i) {
       local.take(i, update(i));
-      ctx.copy(update(i), mean(i));          // The substitute for missing values: the worker's own running statistics,
-      ctx.combine({{0, mean(i)}}, mean(i));  // and zero for the parameters.
-      ctx.combine({{1, update(i)}, {-1, ctx.x(i)}}, update(i));
+      ctx.copy(update(i), mean(i));                     // The substitute for missing values: the worker's own running statistics,
+      ctx.combine_parameters({{0, mean(i)}}, mean(i));  // and zero for the parameters.
+      ctx.combine_parameters({{1, update(i)}, {-1, ctx.x(i)}}, update(i));
     };
     relay.average(prepare, update, mean, mean);
     ctx.for_each_worker([&](int i) {
-      ctx.combine({{1, ctx.x(i)}, {1, mean(i)}}, mean(i));
+      ctx.combine_parameters({{1, ctx.x(i)}, {1, mean(i)}}, mean(i));
       ctx.copy(mean(i), ctx.x(i));
     });
   }

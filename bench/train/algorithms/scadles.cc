@@ -102,7 +102,7 @@ class AdaptiveTopK {
     std::vector<int64_t> votes;
     ctx_.for_each_worker([&](int i) {
       const double w = weight[static_cast<std::size_t>(i)], own = w * ctx_.distance(gradient(i), sum);
-      ctx_.combine_exchanged({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, rest_(i)}}, rest_(i));
+      ctx_.combine_with_mixed_statistics({{w, gradient(i)}, {has_memory_ ? 1.0 : 0, rest_(i)}}, rest_(i));
       const double whole = ctx_.distance(rest_(i), sum);
       updates_.take_largest(i, parts_, rest_(i));
       const double left = ctx_.distance(rest_(i), sum), top = std::sqrt(std::max(0.0, whole * whole - left * left));

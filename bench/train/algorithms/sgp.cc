@@ -32,11 +32,11 @@ struct Sgp : Algorithm {
       const auto prepare = [&](int i) {
         if (k > 0) return ctx.copy(ctx.x(i), y(i), ctx.exchanged());
         local.take(i, y(i));
-        ctx.combine_exchanged({{1, y(i)}, {*w(i) - 1, ctx.x(i)}}, y(i));
+        ctx.combine_with_mixed_statistics({{1, y(i)}, {*w(i) - 1, ctx.x(i)}}, y(i));
       };
       push.average(prepare, {{y, ctx.x}}, phase, [&](int i) { return w(i); });
     }
-    ctx.for_each_worker([&](int i) { ctx.combine_exchanged({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
+    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
   }
 };
 

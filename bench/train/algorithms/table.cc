@@ -59,6 +59,18 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
   fail_unknown("algorithm", typed.name, known);
 }
 
+std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value) {
+  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.below}) {
+    if (!entry) continue;
+    for (const auto& [rejected, reason, form] : entry->rejects) {
+      if (rejected != option && rejected != option + "=" + value) continue;
+      const std::size_t equals = form.find('=');
+      if (form.empty() || algorithm.parameters.word(form.substr(0, equals)) == form.substr(equals + 1)) return reason;
+    }
+  }
+  return "";
+}
+
 void any_graph(const topology::Topology&) {}
 
 void one_graph(const topology::Topology& topology) {

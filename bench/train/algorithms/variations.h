@@ -1,6 +1,7 @@
 // Derives an algorithm's test cases from its registration. Included by tests only.
 #pragma once
 
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,16 @@ std::vector<std::string> variations(const Entry& entry) {
     else add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
   }
   return all;
+}
+
+/// Returns whether the registration rejects any of `options`, which are non-default values such as "/lr=0.002/optimizer=adam".
+inline bool rejects(const std::string& algorithm, const std::string& options) {
+  std::stringstream parts(options);
+  for (std::string part; std::getline(parts, part, '/');) {
+    const std::size_t equals = part.find('=');
+    if (!reason_to_reject(find_algorithm(algorithm), part.substr(0, equals), part.substr(equals + 1)).empty()) return true;
+  }
+  return false;
 }
 
 /// A test case: one variation of an algorithm, or the algorithm with one supported codec.

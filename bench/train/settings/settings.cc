@@ -98,6 +98,19 @@ std::string algorithms_with(Field AlgorithmEntry::* field) {
   return fmt::format("{}", fmt::join(names, ", "));
 }
 
+/// Throws if an option has a value that the algorithm's registration rejects.
+void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) {
+  const Options standard;
+  for (const AlgorithmEntry* entry : {&algorithm.entry, algorithm.below}) {
+    if (!entry) continue;
+    for (const Rejection& rejection : entry->rejects) {
+      const std::string name = rejection.option.substr(0, rejection.option.find('=')), value = options.text(name);
+      const std::string reason = value == standard.text(name) ? "" : reason_to_reject(algorithm, name, value);
+      REQUIRE(reason.empty(), "{} does not support --{} {}: {}", algorithm.parameters.spelling(), name, value, reason);
+    }
+  }
+}
+
 /// Checks and stores the options that say when and how the models are evaluated.
 void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
   settings.eval_every = positive_duration(options, "eval-every");
@@ -168,6 +181,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
 
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   options.set("algorithm", algorithm.parameters.spelling());
+  check_rejections(options, algorithm);
   const codec::Choice codec(options.text("codec"));
   options.set("codec", codec.spelling());
   const std::string objection = check_codec_of(algorithm.entry, codec);
