@@ -63,6 +63,7 @@ TEST(Operations, MatchTheirReferences) {
 
 TEST(Operations, SupportPhasesAndLanes) {
   expect_passed(row_of("exponential_one_peer", "auto", "gossip", kBytes));
+  expect_passed(row_of("base:3", "auto", "gossip", kBytes));
   expect_passed(row_of("double_binary_trees", "auto", "gossip", kBytes));
   expect_passed(row_of("double_binary_trees", "auto", "relay_sum", kBytes));
   expect_passed(row_of("ring", "auto", "gossip", 4));

@@ -31,6 +31,10 @@ Circulant exponential(int workers);
 /// Phase k: i sends to i + 2^k modulo n only. There is one phase for each k with 2^k < n, and at least one.
 std::vector<Circulant> exponential_one_peer(int workers);
 
+/// Returns the symmetric weights of the Base-B graph, one matrix per phase; an empty `argument` means B = 2. Degrees are below B, and the
+/// product of the at most 2 log_B n + 2 phases is 1/n everywhere. Throws for B < 2 or more than kMostWorkers.
+std::vector<MixingMatrix> base_graph(int workers, const std::string& argument);
+
 /// 18 women and the 14 events that they attended (Davis, Gardner and Gardner, "Deep South", 1941): 32 workers, women
 /// first, in the order of networkx.davis_southern_women_graph().
 Graph social_network(int workers);
@@ -47,10 +51,14 @@ struct Outline {
   const char* sentence;
   int lanes;
   std::vector<std::variant<Circulant, Graph>> graphs;  ///< [phase * lanes + lane]
+  std::vector<MixingMatrix> own_weights{};             ///< likewise; empty if a rule sets the weights
 };
 
-/// Requires at least one worker. Throws like make_topology(), but has no upper limit on the number of workers.
+/// Requires at least one worker. Throws like make_topology(), but only base graphs limit the number of workers.
 Outline outline(const std::string& name, int workers);
+
+/// Returns whether the named topology brings its own weights. Throws for an unknown name.
+bool has_own_weights(const std::string& name);
 
 /// Row 0 of mixing_matrix(), and spectrum(), for circulant graphs.
 MixingRow mixing_row(const Circulant& graph, const std::string& weights);

@@ -34,6 +34,47 @@ TEST(Mixing, HandMade) {
   EXPECT_EQ(matrix.rows[2].weight, (std::vector{.25, .75}));
 }
 
+TEST(BaseGraph, OnePeriodIsTheExactMeanOfAnyNumberOfWorkers) {
+  for (int k = 1; k <= 4; ++k)
+    for (int n = 1; n <= 99; ++n) {
+      const Topology topology = make_topology("base:" + std::to_string(k + 1), n);
+      SCOPED_TRACE(topology.name + " " + std::to_string(n));
+      ASSERT_LE(topology.period, 2 * std::log(n) / std::log(k + 1) + 2);
+      auto product = dense(mixing_matrix(Graph(n, {})));
+      for (int phase = 0; phase < topology.period; ++phase) {
+        ASSERT_LE(topology.graph(phase).max_degree(), k);
+        const auto w = dense(topology.mixing(phase)), before = product;
+        for (int i = 0; i < n; ++i) {
+          ASSERT_NEAR(std::accumulate(w[i].begin(), w[i].end(), 0.0), 1, 1e-15);
+          const std::vector<int>& senders = topology.mixing(phase).rows[i].worker;
+          ASSERT_TRUE(std::ranges::is_sorted(senders));
+          product[i].assign(n, 0);
+          for (const int j : senders) {
+            ASSERT_TRUE(w[i][j] > 0 && w[i][j] == w[j][i]);  // so columns sum to 1 as well
+            ASSERT_TRUE(i == j || topology.graph(phase).edge_index(j, i) >= 0);
+            for (int column = 0; column < n; ++column) product[i][column] += w[i][j] * before[j][column];
+          }
+        }
+      }
+      for (const auto& row : product)
+        for (const double entry : row) ASSERT_NEAR(entry, 1.0 / n, 1e-15);
+      ASSERT_NEAR(spectrum(topology).gap(), 1, 1e-12);
+    }
+}
+
+TEST(BaseGraph, SmallCasesAndRejections) {
+  const Topology five = make_topology("base", 5);
+  EXPECT_EQ(five.period, 5);
+  EXPECT_EQ(five.graph(2).edges(), (std::vector<Edge>{{0, 1}, {1, 0}, {3, 4}, {4, 3}}));
+  EXPECT_EQ(dense(five.mixing(2))[3][4], 0.8);
+  EXPECT_EQ(make_topology("base", 6).period, 4);  // the simple graph needs 5
+  EXPECT_EQ(make_topology("base", 16).period, 4);
+  EXPECT_EQ(graph_of("base:99999999999", 7).edges(), graph_of("complete", 7).edges());
+  EXPECT_REJECTED(make_topology("base:1", 5), "at least 2, not 1");
+  EXPECT_REJECTED(make_topology("base:5000", 5000), "edges per step");
+  EXPECT_REJECTED(make_topology("base", 5, "lazy"), "its own mixing weights");
+}
+
 TEST(Mixing, DoublyStochasticOnEveryTopology) {
   for (int n = 1; n <= 40; ++n) {
     for (const std::string& name : names_for(n)) {

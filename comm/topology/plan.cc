@@ -28,16 +28,19 @@ std::vector<Traffic> traffic(const Outline& topology, double vector_bytes) {
   }
   std::vector<Traffic> sent(static_cast<size_t>(std::get<Graph>(topology.graphs[0]).workers()));
   std::vector<int> receivers;
-  for (size_t worker = 0; worker < sent.size(); ++worker) {
-    receivers.clear();
-    for (const auto& graph : topology.graphs) {  // the lanes of one phase
-      const auto more = std::get<Graph>(graph).out(static_cast<int>(worker));
-      receivers.insert(receivers.end(), more.begin(), more.end());
+  const size_t lanes = static_cast<size_t>(topology.lanes), period = topology.graphs.size() / lanes;
+  for (size_t worker = 0; worker < sent.size(); ++worker)
+    for (size_t phase = 0; phase < period; ++phase) {
+      receivers.clear();
+      for (const auto& graph : std::span(topology.graphs).subspan(phase * lanes, lanes)) {
+        const auto more = std::get<Graph>(graph).out(static_cast<int>(worker));
+        receivers.insert(receivers.end(), more.begin(), more.end());
+      }
+      sent[worker].bytes += static_cast<double>(receivers.size()) * vector_bytes / static_cast<double>(lanes * period);
+      std::ranges::sort(receivers);
+      const auto distinct = std::unique(receivers.begin(), receivers.end()) - receivers.begin();
+      sent[worker].messages += static_cast<double>(distinct) / static_cast<double>(period);
     }
-    sent[worker].bytes = static_cast<double>(receivers.size()) * vector_bytes / topology.lanes;
-    std::ranges::sort(receivers);
-    sent[worker].messages = static_cast<double>(std::unique(receivers.begin(), receivers.end()) - receivers.begin());
-  }
   return sent;
 }
 
@@ -62,6 +65,7 @@ std::optional<int> tree_diameter(const Outline& topology) {
 
 Spectrum spectrum(const Outline& topology, const std::string& weights) {
   if (const auto graphs = as_circulants(topology)) return spectrum(*graphs, weights);
+  if (!topology.own_weights.empty()) return spectrum(topology.own_weights);
   const Graph& graph = std::get<Graph>(topology.graphs[0]);
   constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
   return why_no_weights(graph).empty() ? spectrum(mixing_matrix(graph, weights)) : Spectrum{false, kNan, kNan};

@@ -96,6 +96,13 @@ TEST(Plan, ConsensusInWholePeriodsOrNever) {
   EXPECT_TRUE(std::isnan(gossip_steps({true, std::nan(""), 0}, 1, 0.01)));
 }
 
+TEST(Plan, AveragesOverThePhasesOfABaseGraph) {
+  const Outline base = outline("base", 3);  // the pairs 0 1, then 1 2, then 0 1
+  EXPECT_DOUBLE_EQ(traffic(base, kBytes).at(0).messages, 2. / 3);
+  EXPECT_DOUBLE_EQ(traffic(base, kBytes).at(2).bytes, kBytes / 3.);
+  EXPECT_EQ(gossip_steps(spectrum(base, "metropolis"), 3, 1e-9), 3);
+}
+
 TEST(Plan, AMillionWorkersWithoutTheirEdges) {
   constexpr int n = 1'000'000;
   EXPECT_EQ(traffic(outline("complete", n), kBytes).at(0).messages, n - 1);

@@ -17,6 +17,8 @@ struct Family {
   const char* sentence;
   int lanes;
   Graphs (*graphs)(int workers, const std::string& argument);  ///< [phase * lanes + lane]
+  /// Replaces `graphs` in a family that brings its own weights.
+  std::vector<MixingMatrix> (*weights)(int workers, const std::string& argument) = nullptr;
 };
 
 // To add a topology: a function in families.h and a line here.
@@ -36,6 +38,7 @@ const Family kFamilies[] = {
        const auto phases = exponential_one_peer(n);
        return Graphs(phases.begin(), phases.end());
      }},
+    {"base", "[:B]", "Exact mean for any size at degree < B (default 2)", 1, nullptr, base_graph},
     {"social_network", "", "Davis southern women network: 18 women, 14 events", 1,
      [](int n, const std::string&) { return Graphs{social_network(n)}; }},
     {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
@@ -67,6 +70,15 @@ Graph listed(const Circulant& graph) {
   return Graph(graph.workers(), std::move(edges));
 }
 
+Graph listed(const MixingMatrix& matrix) {
+  const int workers = static_cast<int>(matrix.rows.size());
+  std::vector<Edge> edges;
+  for (int to = 0; to < workers; ++to)
+    for (const int from : matrix.rows[static_cast<size_t>(to)].worker)
+      if (from != to) edges.push_back({from, to});
+  return Graph(workers, std::move(edges));
+}
+
 }  // namespace
 
 const Graph& Topology::graph(int64_t step, int lane) const { return graphs[static_cast<size_t>(step % period * lanes + lane)]; }
@@ -78,12 +90,17 @@ Outline outline(const std::string& name, int workers) {
   REQUIRE(!typed.has_argument || !argument.empty(), "topology '{}' takes no argument, as in '{}'", family.name, name);
   REQUIRE(!typed.has_argument || !typed.argument.empty(), "topology '{}' ends in a colon without an argument", name);
   REQUIRE(typed.has_argument || !argument.starts_with(':'), "topology '{}' needs an argument: {}{}", name, name, argument);
-  return {family.sentence, family.lanes, family.graphs(workers, typed.argument)};
+  if (family.graphs) return {family.sentence, family.lanes, family.graphs(workers, typed.argument)};
+  Outline described{family.sentence, family.lanes, {}, family.weights(workers, typed.argument)};
+  for (const MixingMatrix& matrix : described.own_weights) described.graphs.emplace_back(listed(matrix));
+  return described;
 }
 
 Topology make_topology(const std::string& name, int workers, const std::string& weights) {
   REQUIRE(workers >= 1 && workers <= kMostWorkers, "a topology has 1 to {} workers, not {}", kMostWorkers, workers);
-  const Outline described = outline(name, workers);
+  Outline described = outline(name, workers);
+  REQUIRE(described.own_weights.empty() || weights == "metropolis", "the graph {} has its own mixing weights, so it cannot take '{}'", name,
+          weights);
   Topology topology;
   topology.name = name;
   topology.workers = workers;
@@ -91,10 +108,13 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
   for (const auto& graph : described.graphs) topology.graphs.push_back(std::visit([](const auto& each) { return listed(each); }, graph));
   topology.period = static_cast<int>(topology.graphs.size()) / topology.lanes;
   topology.sentence = described.sentence;
-  if (std::ranges::all_of(topology.graphs, [](const Graph& graph) { return why_no_weights(graph).empty(); }))
+  topology.weights = std::move(described.own_weights);
+  if (topology.weights.empty() && std::ranges::all_of(topology.graphs, [](const Graph& graph) { return why_no_weights(graph).empty(); }))
     for (const Graph& graph : topology.graphs) topology.weights.push_back(mixing_matrix(graph, weights));
   return topology;
 }
+
+bool has_own_weights(const std::string& name) { return find_family(split_argument(name).name).weights != nullptr; }
 
 std::vector<Named> list_topologies() {
   std::vector<Named> list;

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "comm/topology/families.h"
 #include "comm/topology/plan_table.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
@@ -42,7 +43,8 @@ void print_graph(const Topology& topology, int phase, int lane) {
 void print_topology(const Topology& topology, const std::string& weights) {
   fmt::print("# {}: {}\n", topology.name, topology.sentence);
   fmt::print("# workers {}, lanes {}, period {}\n", topology.workers, topology.lanes, topology.period);
-  fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n", weights);
+  fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n",
+             has_own_weights(topology.name) ? "its own" : weights);
   fmt::print("# phase  lane    edges           degree:min max  diameter        gap  lambda_2  lambda_min\n");
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) print_graph(topology, phase, lane);

@@ -98,7 +98,7 @@ TEST(Graph, DiameterOfManyWorkers) {
 
 TEST(Topology, EveryNameHasOneSentence) {
   const auto list = list_topologies();
-  EXPECT_EQ(list.size(), 12u);
+  EXPECT_EQ(list.size(), 13u);
   for (const Named& each : list) EXPECT_FALSE(each.sentence.empty()) << each.name;
 }
 
