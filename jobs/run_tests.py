@@ -179,13 +179,35 @@ def test_names(source):
             yield f"{suite}.{test}"
 
 
+def printed_filters(run, name):
+    """Returns the filters that select a test of `run` by its name in the log, which says more than the source does."""
+    if not run.program:  # module.Class.test, or setUpClass(module.Class)
+        found = re.fullmatch(rf"(?:\w+ ?\()?({re.escape(run.command[-1])}(?:\.\w+)*)\)?(?: [(\[].*)?", name)
+        return [found[1], f"{found[1]}.*"] if found else []
+    found = re.fullmatch(r"(?:\w+/)?([A-Za-z]\w*)(?:/\d+)?\.(\w+)(?:/\w+)?", name)  # Instance/Suite/Type.Name/Parameter
+    if found and (f"{found[1]}.{found[2]}" in test_names(run.source) or f'("{found[1]}",' in run.source.read_text(encoding="utf-8")):
+        return [name, f"*/{name}", f"{name}/*"]  # a quoted suite is registered at run time
+    return []
+
+
 def choose(runs, only):
-    """Yields the runs whose name matches `only`, and other runs filtered to their matching tests."""
+    """Yields the runs whose name matches `only`, and other runs filtered to their matching tests.
+
+    `only` is a regular expression, or names from the log joined by "|".
+    """
+    only = re.sub(r"^\[ [A-Z ]+ \] |^failed: |, where .*| \(\d+ ms\)$|:$", "", only.strip())
+    try:
+        pattern = re.compile(only)
+    except re.error:
+        pattern = re.compile(re.escape(only))
     for run in runs:
-        if re.search(only, run.name):
+        if pattern.search(run.name):
             yield run
-        elif run.source and (tests := [name for name in test_names(run.source) if re.search(only, name)]):
-            yield replace(run, command=[*run.command, "--gtest_filter=" + ":".join(f"*{name}*" for name in tests)])
+        elif run.source:
+            filters = [f"*{name}*" for name in test_names(run.source) if pattern.search(name)]
+            filters += [each for name in only.split("|") for each in printed_filters(run, name)]
+            if filters:
+                yield replace(run, command=[*run.command, "--gtest_filter=" + ":".join(filters)])
 
 
 def targets(run, build, cuda):

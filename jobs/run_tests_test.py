@@ -118,6 +118,19 @@ class ProgramTest(FolderTest):
         write_file(self.root / "jobs/d_test.py", "from fixture import TRAIN\n")
         self.assertEqual(self.run_all("--only", "d_test", "--targets")[1].split(), [f"{self.build}/bin/train"])
 
+    def test_names_can_be_pasted_from_the_log(self):
+        self.program("kernels/a_test", 'echo "| $*"\n' + self.passing(), 'TEST_P(Sum, A) {\nTYPED_TEST(Mean, B) {\nadd_tests("Made", v);\n')
+        self.program("kernels/b_test", self.passing(), "TEST(Other, Test) {\n")
+        write_file(self.root / "jobs/c_test.py", "import unittest\nclass C(unittest.TestCase):\n    def test_a(self): pass\n"
+                                                 "    def test_ab(self): pass\n")
+        for name, line in (("All/Sum.A/d2", "[  FAILED  ] {}, where GetParam() = (1 (3 ms)"), ("Mean/0.B", "{}:"), ("Made.C/v1", "{}")):
+            code, output, last = self.run_all("--only", line.format(name))
+            self.assertEqual((code, last), (0, "1 passed, 0 failed, 0 skipped"), output)
+            self.assertIn(f"| --gtest_filter={name}:", output)
+        for name, passed in (("jobs.c_test.C.test_a (text='(')", 1), ("setUpClass(jobs.c_test.C)", 2),
+                             ("failed: kernels/b_test|jobs.c_test.C.test_a", 2), ("All/Sum.Unknown/0", 0)):
+            self.assertEqual(self.run_all("--only", name)[2], f"{passed} passed, 0 failed, 0 skipped", name)
+
     def test_nothing_is_left_in_the_temporary_folder(self):
         self.program("kernels/a_test", "mktemp -d > left\nkill -9 $$\n")
         self.assertEqual(self.run_all()[2], "0 passed, 1 failed, 0 skipped")
