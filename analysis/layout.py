@@ -20,7 +20,13 @@ class Block:
 
 
 def as_text(block, width=WIDTH):
-    parts = [_text_part(block, columns) for columns in _cut(block, width)]
+    """Returns the table in parts that fit `width`. If the labels are too wide to repeat, a row number and the first label stand in."""
+    widths, tables = _widths(block), [block]
+    if block.labels > 1 and sum(widths[:block.labels]) + block.labels + 2 + max(widths[block.labels:], default=-3) > width:
+        tables = [Block("", ["#", block.header[0], *block.header[part]],
+                        [[number, row[0], *row[part]] for number, row in enumerate(block.rows, 1)], 2)
+                  for part in (slice(block.labels, None), slice(1, block.labels)) if block.header[part]]
+    parts = [_text_part(table, columns) for table in tables for columns in _cut(table, width)]
     lines = [block.title, ""] if block.title else []
     lines += "\n\n".join(parts).splitlines()
     return "\n".join([*lines, *(line for note in block.notes for line in hanging("- ", note, width))])
