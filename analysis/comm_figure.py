@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from analysis import comm_results, result_table
-from analysis.figure_style import QUIET, STYLE, log_ticks, looks_of, name_lines, panels, plt, ticker
+from analysis.figure_style import QUIET, STYLE, distinct_looks, log_ticks, name_lines, panels, plt, ticker
 from analysis.results_file import UnreadableResult
 
 APART = ("operation", "workers", "ranks", "memory")  # each combination has a figure of its own
@@ -35,7 +35,7 @@ def draw(result, stem):
     """Writes STEM_OPERATION.svg and .png and returns the SVG paths. Other axes that vary are added to the names."""
     rows = [row for row in result.rows if row["verdict"] == "PASSED"]
     transports = list(dict.fromkeys(row["transport"] for row in rows))
-    looks = dict(zip(transports, looks_of(["the grey of a reference", *transports])[1:]))
+    looks = dict(zip(transports, distinct_looks(len(transports))))
     lines = {}
     for row in rows:
         lines.setdefault(tuple(row[axis] for axis in (*APART, "topology", "transport")), []).append(row)

@@ -1,14 +1,18 @@
 """The style of figures: distinct lines, a fixed colour per algorithm, and labels next to the lines instead of a legend."""
 
+import collections
+import colorsys
 import logging
+import math
 import os
+import zlib
 
 # Figures ignore the user's settings. Matplotlib reads its settings on import, so other modules take `plt` and `ticker` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
 logging.getLogger("matplotlib").setLevel(logging.ERROR)  # hides a harmless warning about an unwritable HOME
 
 import matplotlib.pyplot as plt
-from matplotlib import ticker
+from matplotlib import colors, ticker
 
 plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
@@ -25,28 +29,40 @@ STYLE = {
     "savefig.bbox": "tight",  # include labels outside the axes, however long
 }
 
-# Distinguishable with red-green blindness and in grey print; each has at least 3:1 contrast on white and on near-black.
+# Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green blindness, and the
+# others are spread as widely as possible in Oklab. Markers, which follow this order, separate similar ones.
 COLOURS = {
     "all_reduce_sgd": "#6e7781",  # the reference stays neutral
-    "d_psgd": "#d55e00",
-    "qg_dsgdm_n": "#b5478f",
-    "relaysgd": "#0b7bc0",
+    "d_psgd": "#d55e00", "qg_dsgdm_n": "#b5478f", "relaysgd": "#0b7bc0", "gradient_tracking": "#00936b", "d2": "#7242d8",
+    "sgp": "#a29600", "fedavg": "#c6002a", "relaysgd_grad": "#24a2ba", "choco": "#666600", "slowmo": "#a27efc", "gaia": "#00a800",
+    "dgc": "#96543c", "dpa": "#fc5484", "qg_gutm": "#006c78", "decentlam": "#ba84a2", "scaffold": "#3696fc", "diloco": "#de5ad2",
+    "skewscout": "#185ae4", "central_sgd": "#725496", "scadles": "#a84ed2", "data_quantization": "#007e00", "splitnn": "#7e78c0",
 }
-MORE_COLOURS = ("#00936b", "#a87800", "#2a9db8", "#8a63d2", "#c2453c", "#5f8a00", "#5b6fc9", "#96694c")
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
 
 
+def look_of(algorithm, variant=0):
+    """Returns the plot() arguments of an algorithm's series number `variant`. A name outside COLOURS gets a hue from its hash."""
+    number = list(COLOURS).index(algorithm) if algorithm in COLOURS else zlib.crc32(algorithm.encode(errors="replace"))
+    colour = COLOURS.get(algorithm) or colors.to_hex(colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number)))
+    return {"color": colour, "linestyle": DASHES[variant % len(DASHES)], "linewidth": 1.8,
+            "marker": MARKERS[(number + variant) % len(MARKERS)], "markersize": 4}
+
+
 def looks_of(algorithms):
-    """Returns distinct plot() arguments per series. An algorithm's first series has its fixed colour; reused colours get other dashes."""
-    palette = (*COLOURS.values(), *MORE_COLOURS)
-    own = {algorithm: (0, colour) for algorithm, colour in COLOURS.items() if algorithm in algorithms}
-    free = [look for turn in range(1 + len(algorithms) // len(palette))
-            for colour in palette if (look := (turn, colour)) not in own.values()]
-    chosen = [own.pop(algorithm) if algorithm in own else free.pop(0) for algorithm in algorithms]
-    return [{"color": colour, "linestyle": DASHES[turn % len(DASHES)], "linewidth": 1.8, "marker": MARKERS[turn % len(MARKERS)],
-             "markersize": 4}
-            for turn, colour in chosen]
+    """Returns plot() arguments per series. The colour depends on the algorithm's name alone; its series differ in dashes and markers."""
+    seen, looks = collections.Counter(), []
+    for name in (algorithm.partition(":")[0] for algorithm in algorithms):
+        looks.append(look_of(name, seen[name]))
+        seen[name] += 1
+    return looks
+
+
+def distinct_looks(count):
+    """Returns plot() arguments for series that are not algorithms. None is grey."""
+    names = list(COLOURS)[1:]
+    return [look_of(names[number % len(names)], number // len(names)) for number in range(count)]
 
 
 def panels(count, x_label="", columns=None, width=2, height=2.4, gap=0.3, **share):

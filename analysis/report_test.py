@@ -205,5 +205,15 @@ class StyleTest(unittest.TestCase):
     def test_no_two_lines_look_the_same(self):
         looks = figure_style.looks_of(["x", "relaysgd", *["d_psgd"] * 30])
         self.assertEqual(len({(look["color"], look["linestyle"], look["marker"]) for look in looks}), 32)
-        self.assertEqual(len({look["color"] for look in looks[:12]}), 12)
-        self.assertEqual([look["color"] for look in looks[1:3]], [figure_style.COLOURS[name] for name in ("relaysgd", "d_psgd")])
+
+    def test_an_algorithm_has_its_own_colour_in_any_company(self):
+        names = [*figure_style.COLOURS, "mine", "yours"]
+        colours = [look["color"] for look in figure_style.looks_of(names)]
+        self.assertEqual(len(set(colours)), len(names))
+        for name, colour in zip(names, colours):
+            self.assertEqual([look["color"] for look in figure_style.looks_of([f"{name}:mu=0", name])], [colour] * 2)
+
+    def test_a_table_with_wide_labels_fits_the_terminal(self):
+        text = layout.as_text(layout.Block("", list("abcd"), [["x" * 30, "y" * 30, "z" * 30, value] for value in ("7.5", "8.5")], 3))
+        self.assertLessEqual(max(map(len, text.splitlines())), 80)
+        self.assertRegex(text, r"(?s)\n2 x+ +8.5\n.*\n2 x+ +y+\n.*\n2 x+ +z+")
