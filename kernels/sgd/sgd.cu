@@ -23,7 +23,7 @@ struct Factors {
       : adam(of_adam), rate(static_cast<float>(a.options.lr * range.lr_multiplier)),
         decay(static_cast<float>(a.options.weight_decay * range.decay_multiplier)), momentum(static_cast<float>(a.options.momentum)),
         share(static_cast<float>(a.options.statistic_momentum)), uses_momentum(a.momentum && momentum != 0),
-        is_nesterov(a.options.nesterov) {}
+        is_nesterov(a.options.nesterov), is_decoupled(a.options.decoupled_decay) {}
 
   // x after a step without momentum.
   __device__ float plain(float x, float gradient) const { return fmaf(-rate, fmaf(decay, x, gradient), x); }
@@ -35,19 +35,19 @@ struct Factors {
     return fmaf(-rate, is_nesterov ? fmaf(momentum, m, g) : m, x);
   }
 
-  // x after a step of Adam; m and v become m' and v'.
+  // x after a step of Adam or AdamW; m and v become m' and v'.
   __device__ float with_second_moment(float x, float gradient, float& m, float& v) const {
-    const float g = fmaf(decay, x, gradient);
+    const float outside = is_decoupled ? decay : 0, g = fmaf(decay - outside, x, gradient);
     m = fmaf(adam.momentum, m, adam.share * g);
     v = fmaf(adam.second_momentum, v, adam.second_share * g * g);
-    return fmaf(-rate, m / fmaf(sqrtf(v), adam.scale, adam.epsilon), x);
+    return fmaf(-rate, fmaf(outside, x, m / fmaf(sqrtf(v), adam.scale, adam.epsilon)), x);
   }
 
   __device__ float statistic(float x, float of_batch) const { return fmaf(share, of_batch - x, x); }
 
   AdamFactors<float> adam;
   float rate, decay, momentum, share;
-  bool uses_momentum, is_nesterov;
+  bool uses_momentum, is_nesterov, is_decoupled;
 };
 
 // Updates elements i .. i + N - 1, which all belong to the tensor `range`.

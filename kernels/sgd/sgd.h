@@ -11,7 +11,9 @@
 //   m' = fma(momentum, m, share * g)
 //   v' = fma(second_momentum, v, (second_share * g) * g)
 //   d  = m' / fma(sqrt(v'), scale, epsilon)      both moments' corrections are in scale and epsilon: AdamFactors below
-//   x_out = fma(-rate, d, x)
+//   x_out = fma(-rate, fma(outside, x, d), x)    outside = 0
+// decoupled_decay selects AdamW (Loshchilov and Hutter, ICLR 2019; torch.optim.AdamW): outside = decay, and g takes a decay of 0. PyTorch
+// multiplies x by 1 - rate * decay instead, which is 1 in float if the product is below 3e-8.
 #pragma once
 
 #include <cmath>
@@ -36,7 +38,8 @@ struct Options {
   // Adam only. It ignores `nesterov`.
   double second_momentum = 0.999;
   double epsilon = 1e-8;
-  bool dampened = true;  ///< scales g by 1 - momentum in the first moment; false in the published quasi-global Adam
+  bool dampened = true;          ///< scales g by 1 - momentum in the first moment; false in the published quasi-global Adam
+  bool decoupled_decay = false;  ///< AdamW: weight decay bypasses the moments
   double first_correction = 1, second_correction = 1;  ///< bias corrections of the two moments
 
   /// Sets the bias corrections for a step, counted from 0.

@@ -96,10 +96,11 @@ TEST_P(SgdCuda, EqualsTheReferenceToTheBit) {
     }
 }
 
-TEST_P(SgdCuda, AdamEqualsTheReferenceToTheBit) {
+TEST_P(SgdCuda, AdamAndAdamWEqualTheReferenceToTheBit) {
   for (const Layout& layout : layouts())
     for (int flags = 0; flags < 8; ++flags) {
-      Options options{.lr = 0.13, .weight_decay = 0.01, .statistic_momentum = 0.3, .dampened = (flags & 4) != 0};
+      Options options{
+          .lr = 0.13, .weight_decay = 0.01, .statistic_momentum = 0.3, .dampened = (flags & 4) != 0, .decoupled_decay = flags % 3 == 1};
       options.correct_moments(flags);
       expect_reference(GetParam(), layout, options, true, flags & 1, flags & 4, true, flags & 2);
     }

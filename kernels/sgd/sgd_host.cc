@@ -28,7 +28,8 @@ void with_momentum(int64_t count, T rate, T decay, T beta, const T* x, const T* 
 }
 
 template <bool kStore, bool kStoreSecond, class T>
-void adam(int64_t count, T rate, T decay, const AdamFactors<T> f, const T* x, const T* gradient, T* momentum, T* second, T* out) {
+void adam(int64_t count, T rate, T decay, T outside, const AdamFactors<T> f, const T* x, const T* gradient, T* momentum, T* second,
+          T* out) {
 #pragma omp simd
   for (int64_t i = 0; i < count; ++i) {
     const T g = std::fma(decay, x[i], gradient[i]);
@@ -36,7 +37,7 @@ void adam(int64_t count, T rate, T decay, const AdamFactors<T> f, const T* x, co
     const T v = std::fma(f.second_momentum, second[i], f.second_share * g * g);
     if constexpr (kStore) momentum[i] = m;
     if constexpr (kStoreSecond) second[i] = v;
-    out[i] = std::fma(-rate, m / std::fma(std::sqrt(v), f.scale, f.epsilon), x[i]);
+    out[i] = std::fma(-rate, std::fma(outside, x[i], m / std::fma(std::sqrt(v), f.scale, f.epsilon)), x[i]);
   }
 }
 
@@ -68,7 +69,8 @@ void run_host(const BasicStep<T>& a) {
       if (!a.options.frozen_statistics) fold_statistic(tensor.length, static_cast<T>(a.options.statistic_momentum), from, g, out);
       else if (out != from) std::copy_n(from, tensor.length, out);
     } else if (a.second_moment) {
-      adam_version(tensor.length, rate, decay, AdamFactors<T>(a.options), from, g, a.momentum + tensor.offset,
+      const T outside = a.options.decoupled_decay ? decay : 0;
+      adam_version(tensor.length, rate, decay - outside, outside, AdamFactors<T>(a.options), from, g, a.momentum + tensor.offset,
                    a.second_moment + tensor.offset, out);
     } else if (a.momentum && beta != 0) {
       with_momentum_version(tensor.length, rate, decay, beta, from, g, a.momentum + tensor.offset, out);

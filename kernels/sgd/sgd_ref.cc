@@ -12,6 +12,7 @@ void run_ref(const BasicStep<T>& a) {
   for (const Tensor& tensor : a.table.layout->tensors()) {
     const T rate = static_cast<T>(a.options.lr * tensor.lr_multiplier);
     const T decay = static_cast<T>(a.options.weight_decay * tensor.decay_multiplier);
+    const T outside = a.second_moment && a.options.decoupled_decay ? decay : 0;
     const T beta = static_cast<T>(a.options.momentum);
     for (; next < tensor.offset; ++next) a.x_out[next] = 0;
     for (; next < tensor.offset + tensor.length; ++next) {
@@ -21,12 +22,12 @@ void run_ref(const BasicStep<T>& a) {
                             : std::fma(static_cast<T>(a.options.statistic_momentum), a.gradient[next] - a.x[next], a.x[next]);
         continue;
       }
-      const T g = std::fma(decay, a.x[next], a.gradient[next]);
+      const T g = std::fma(decay - outside, a.x[next], a.gradient[next]);
       T direction = g;
       if (a.second_moment) {
         const T m = std::fma(adam.momentum, a.momentum[next], adam.share * g);
         const T v = std::fma(adam.second_momentum, a.second_moment[next], adam.second_share * g * g);
-        direction = m / std::fma(std::sqrt(v), adam.scale, adam.epsilon);
+        direction = std::fma(outside, a.x[next], m / std::fma(std::sqrt(v), adam.scale, adam.epsilon));
         if (a.update_momentum) a.momentum[next] = m;
         if (a.update_second_moment) a.second_moment[next] = v;
       } else if (a.momentum && beta != 0) {

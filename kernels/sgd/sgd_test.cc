@@ -84,6 +84,15 @@ TEST_P(Sgd, AdamByHand) {
   EXPECT_EQ(adam_one(GetParam(), options, {4, 2, 9}, 2).x, 3.6);
 }
 
+TEST_P(Sgd, AdamWDecaysOutsideTheMoments) {
+  Options options{.lr = 0.5, .momentum = 0.5, .weight_decay = 0.25, .second_momentum = 0.75, .epsilon = 4, .decoupled_decay = true};
+  options.correct_moments(0);
+  const One one = adam_one(GetParam(), options, {4, 2, 9}, 3);  // g = 3, as above
+  EXPECT_EQ(one.x, 3.75 - 0.5 * 0.25 * 4);
+  EXPECT_EQ(one.momentum, 2.5);
+  EXPECT_EQ(one.second, 9);
+}
+
 // After bias correction, m' = g and v' = g^2 at every step.
 TEST_P(Sgd, AdamOnAConstantGradientMovesByTheRate) {
   Options options{.lr = 0.125};
@@ -176,8 +185,8 @@ TEST(SgdVersions, HostEqualsReferenceToTheBit) {
         expect_equal_bits<float>(options, flags & 1, flags & 2, flags & 4);
         expect_equal_bits<double>(options, flags & 1, flags & 2, flags & 4);
       }
-  for (int flags = 0; flags < 16; ++flags) {
-    Options options{.lr = 0.01, .weight_decay = 5e-4, .dampened = (flags & 8) != 0};
+  for (int flags = 0; flags < 32; ++flags) {
+    Options options{.lr = 0.01, .weight_decay = 5e-4, .dampened = (flags & 8) != 0, .decoupled_decay = (flags & 16) != 0};
     options.correct_moments(flags);
     expect_equal_bits<float>(options, true, flags & 1, flags & 4, true, flags & 2);
     expect_equal_bits<double>(options, true, flags & 1, flags & 4, true, flags & 2);
