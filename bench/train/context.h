@@ -36,6 +36,7 @@ struct Hyperparameters {
   double momentum = 0.9, weight_decay = 0;
   bool is_nesterov = true;  ///< false: heavy ball
   bool is_adam = false;     ///< uses `momentum` as beta1
+  bool is_adamw = false;    ///< Adam whose weight decay is not part of the gradient
   int64_t batch = 32;
   bool mix_statistics = false;  ///< running statistics are exchanged like parameters
   bool freeze_statistics = false;
@@ -190,7 +191,8 @@ class Context {
                          .momentum = hyper_.momentum,
                          .weight_decay = hyper_.weight_decay,
                          .nesterov = hyper_.is_nesterov,
-                         .frozen_statistics = hyper_.freeze_statistics};
+                         .frozen_statistics = hyper_.freeze_statistics,
+                         .decoupled_decay = hyper_.is_adamw};
     options.correct_moments(step_);
     return options;
   }
@@ -219,7 +221,7 @@ class Context {
   }
 
   /// Scales a term of a weighted sum by each tensor's learning rate or weight decay. per_rate divides by the learning rate (at least 1e-8,
-  /// because a warm-up starts at 0), which turns a difference of models into a gradient.
+  /// because a warm-up starts at 0), which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
   enum class Times { one, per_rate, rate, decay };
   struct Term {
     double weight;
@@ -336,7 +338,7 @@ class Context {
     switch (term.times) {
       case Times::per_rate: return term.weight / std::max(rate, 1e-8);
       case Times::rate: return term.weight * rate;
-      case Times::decay: return term.weight * hyper_.weight_decay * tensor.decay_multiplier;
+      case Times::decay: return hyper_.is_adamw ? 0 : term.weight * hyper_.weight_decay * tensor.decay_multiplier;
       default: return term.weight;
     }
   }
@@ -357,7 +359,7 @@ class Context {
 /// A worker's local optimiser step, h_i = x_i - lr d_i. Its moments, if any, are never exchanged.
 ///   d_i = g_i + beta m_i       --momentum-kind nesterov, m_i <- beta m_i + g_i
 ///   d_i = m_i                  --momentum-kind heavy_ball
-///   d_i = Adam's               --optimizer adam
+///   d_i = Adam's               --optimizer adam; adamw adds the weight decay to d_i instead of g_i
 template <class T>
 class LocalStep {
  public:
@@ -379,10 +381,10 @@ class LocalStep {
                  {second_moment(worker), !keep_momentum});
   }
 
-  /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay.
+  /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay, as Times::decay.
   void update_from(int worker, const T* from, const T* gradient, T* out) {
     sgd::Options optimizer = ctx_.optimizer();
-    optimizer.weight_decay = 0;
+    if (!optimizer.decoupled_decay) optimizer.weight_decay = 0;
     ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
   }
 

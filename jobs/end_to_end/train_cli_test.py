@@ -137,7 +137,7 @@ class NamesAndSizes(TrainTest):
             ("neighbours was removed: use mpi", "--exchange neighbours"),
             ("quadratics are in double", "--dataset quadratics --device cuda"),
             ("requires --optimizer sgd", "--optimizer adam --momentum-kind heavy_ball"),
-            ("did you mean 'adam'", "--optimizer adamw"),
+            ("did you mean 'adamw'", "--optimizer adamww"),
             ("did you mean 'zeta2'", "--dataset quadratics:zeta=1"),
             ("all_reduce_sgd .*no rule for lost messages; .*d_psgd", "--algorithm all_reduce_sgd --topology complete --drop 0.1"),
             ("pca must be both", "--dataset pca --model mlp"),

@@ -52,8 +52,10 @@ class Runs(CudaTest):
         self.assertEqual((environment["device"], environment["exchange"]), ("host", "shared memory"))
 
     def test_evaluation_before_mixing_and_local_epochs_give_the_hosts_bits(self):
+        rounds = {"topology": "complete", "epochs": "2", "skew": "quantity:5"}
         for options in ({"eval-point": "before_mixing", "eval-gossip": "2"},
-                        {"algorithm": "fedavg:epochs=1,momentum=reset", "topology": "complete", "epochs": "2"}):
+                        {"algorithm": "fedavg:epochs=1,momentum=reset,mu=0.1,nova=on", **rounds},
+                        {"algorithm": "scaffold:epochs=1", **rounds}, {"algorithm": "diloco:epochs=1", "optimizer": "adamw", **rounds}):
             device, host = (self.result({**options, "kernels": "ref", "device": name}, 2)[0] for name in ("cuda", "host"))
             self.assertEqual([key for key in BITS if key != "consensus_distance" and device[key] != host[key]], [])
 

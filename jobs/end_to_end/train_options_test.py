@@ -116,10 +116,41 @@ class Formulas(RunTest):
                 velocity *= momentum == "keep"
                 assert_close(got["trajectory"][step], x)
 
+    def test_fednova_and_scaffold_with_unequal_shards(self):
+        steps, p = 2 * -(-SHARDS // BATCH), SHARDS / SHARDS.sum()
+        reach = (steps - 0.5 * (1 - 0.5**steps) / (1 - 0.5)) / (1 - 0.5)  # Wang et al.'s closed form for heavy ball
+        for algorithm in ("fedavg:nova=on", "scaffold:corrects=step"):
+            got = self.train({"algorithm": f"{algorithm},epochs=2,momentum=reset", "topology": "complete", "momentum": "0.5",
+                              "momentum-kind": "heavy_ball", "epochs": "12", "eval-every": "2", "latency": "0", "bandwidth": "1e15"})
+            z, c = got["trajectory"][0, 0], 0 * got["trajectory"][0]
+            for row in range(1, 7):
+                x, velocity, loss = np.tile(z, (N, 1)), 0 * c, 0
+                for i in np.arange(N).repeat(2):
+                    for left in range(SHARDS[i], 0, -BATCH):
+                        loss -= min(left, BATCH) * np.log(softmax(x[i], PIXELS["-1..1"](IMAGES[[i]]))[0, i])
+                        velocity[i] = 0.5 * velocity[i] + gradient(x[i], i)
+                        x[i] -= RATE * (velocity[i] - c[i] + p @ c)
+                if "nova" in algorithm:
+                    z = z + (p @ reach) * (p / reach) @ (x - z)
+                else:
+                    c, z = c - p @ c + (z - x) / (RATE * steps[:, None]), p @ x
+                assert_close(got["trajectory"][got["step"][row]], np.tile(z, (N, 1)))
+                assert_close(got["train_loss"][row], loss / (np.diff(got["step"])[row - 1] * N * BATCH))
+                assert_close(got["virtual_seconds"][row], row * 2 * SHARDS.max() * 0.001)  # all wait for the largest shard
+
+    def test_fednova_descends_the_objective_of_all_samples(self):
+        """At a small rate, FedAvg follows a gradient that counts large shards twice: by their weights and by their steps."""
+        for nova, is_consistent in (("on", True), ("on,mu=10000", True), ("off", False)):
+            x = self.train({"algorithm": f"fedavg:epochs=2,nova={nova}", "topology": "complete", "momentum": "0.9", "lr": "1e-6",
+                            "lr-schedule": "warmup:3", "init": "published", "epochs": "4", "eval-every": "2"})["trajectory"]
+            moved, want = x[0, 0] - x[-1, 0], SHARDS @ gradients(x[0])
+            error = np.linalg.norm(moved / np.linalg.norm(moved) - want / np.linalg.norm(want))
+            self.assertTrue(error < 0.002 if is_consistent else error > 0.2, (nova, error))
+
 
 class WholeRuns(RunTest):
     def test_same_bits_on_other_ranks_and_after_a_checkpoint(self):
-        fedavg = {"algorithm": "fedavg:epochs=7,momentum=reset", "topology": "complete", "skew": "quantity:5"}
+        fedavg = {"algorithm": "fedavg:epochs=7,momentum=reset,mu=0.1,nova=on", "topology": "complete", "skew": "quantity:5"}
         for name, changes in {"unmixed": UNMIXED, "fedavg": fedavg}.items():
             with self.subTest(name):
                 options = SMALL | changes | {"epochs": "400steps", "eval-every": "1steps", "lr-schedule": "decay:300steps:0.1"}

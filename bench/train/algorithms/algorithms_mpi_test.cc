@@ -168,7 +168,7 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
         expect_equal(lossy.run(20), lossy.formula(formula->second, 20));
       }
       if (workers != 5) continue;
-      for (const char* of_optimizer : {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", kStreams}) {
+      for (const char* of_optimizer : {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", "/lr=0.002/optimizer=adamw", kStreams}) {
         if (rejects(algorithm, of_optimizer)) {
           EXPECT_THROW(parse_case(case_of(entry, algorithm, workers, std::string("0.03") + of_optimizer)), Error);
           continue;
@@ -288,6 +288,36 @@ TEST(Algorithms, HeterogeneityBiasesOnlyPlainGossip) {
   };
   EXPECT_GT(error("d_psgd"), 0.01);
   for (const char* name : {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg"}) EXPECT_LT(error(name), 1e-9) << name;
+}
+
+Problem federated(const std::string& algorithm, const std::string& options) {
+  return Problem(case_of(find_algorithm(algorithm).entry, algorithm, 5, "0" + options), 3);
+}
+
+TEST(Algorithms, ScaffoldRemovesTheDriftOfLocalSteps) {
+  const auto error = [](const std::string& algorithm) {
+    Problem problem = federated(algorithm, "/lr=0.05/momentum=0.5");
+    return largest_distance(problem.run(3000), quadratics_optimum(problem.data));
+  };
+  EXPECT_GT(error("fedavg:every=10"), 0.01);
+  for (const std::string form : {"momentum=keep", "momentum=reset", "corrects=step"})
+    EXPECT_LT(error("scaffold:every=10," + form), 1e-9) << form;
+}
+
+TEST(Algorithms, ALongRoundOfFedProxReachesTheProximalPoint) {  // where g_i(x_i) + mu (x_i - z) = 0
+  Problem problem = federated("fedavg:every=1000,mu=2", "/lr=0.1/momentum=0.5");
+  const Matrix x = problem.run(200, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));
+  expect_equal(x + 0.5 * problem.world.gradient(x), problem.world.x0);
+}
+
+TEST(Algorithms, DiLoCoSpansNesterovSgdAndFedAvg) {
+  expect_equal(federated("diloco:every=1", "/lr=0.1/momentum=0").run(20), federated("all_reduce_sgd", "/lr=0.07/momentum=0.9").run(20));
+  expect_equal(federated("diloco:every=5,outer_rate=1,outer_momentum=0", "").run(20), federated("fedavg:every=5", "").run(20));
+}
+
+TEST(Algorithms, AWholeRoundAtARateOfZeroDoesNoHarm) {
+  for (const char* algorithm : {"fedavg:every=1,nova=on", "scaffold:every=1", "scaffold:every=1,corrects=step"})
+    expect_equal(federated(algorithm, "/lr-schedule=warmup:2").run(9), federated("all_reduce_sgd", "/lr-schedule=warmup:2").run(9));
 }
 
 TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model

@@ -6,7 +6,7 @@
 // form=official:
 //   v_i = v_i + d_i                                              d_i: direction of the step by the gradient without weight decay
 //   S_i = the ceil(share n) largest |v_i| of each weight tensor, and all of biases and norms, whose m_i is not masked
-//   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j),  v_i = m_i = 0 on S_i           e_i: weight decay, with a momentum of its own
+//   x_i = x_i - lr (e_i + 1/n sum_j v_j on S_j),  v_i = m_i = 0 on S_i           e_i: weight decay, with its own momentum unless AdamW
 //
 // Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp), with tensors
 // instead of table slices. It sums the updates, so n workers move n times as far as all_reduce_sgd. official follows
@@ -61,7 +61,7 @@ struct Dgc : Algorithm {
     ctx.train(i, x, gradient);
     ctx.step_of(direction, v, gradient, v, {local.momentum(i)}, {local.second_moment(i)});
     ctx.zero(gradient, ctx.layout().statistics_begin());  // keeps the batch statistics
-    ctx.step_of(decay, x, gradient, x, {decay_momentum(i)});
+    ctx.step_of(decay, x, gradient, x, {decay.decoupled_decay ? nullptr : decay_momentum(i)});
   }
 
   double sent_share() const {

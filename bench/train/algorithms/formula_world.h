@@ -168,13 +168,16 @@ struct World {
     }
     return sum;
   }
-  Matrix decay(const Matrix& at) const {
-    return at.each([&](auto, auto k, double v) { return settings.hyper.weight_decay * decay_multiplier[k] * v; });
+  /// The weight decay inside the gradient, or AdamW's outside it. One of the two is zero.
+  Matrix decay(const Matrix& at, bool outside = false) const {
+    const double factor = outside == settings.hyper.is_adamw ? settings.hyper.weight_decay : 0;
+    return at.each([&](auto, auto k, double v) { return factor * decay_multiplier[k] * v; });
   }
+  Matrix decoupled_decay() const { return decay(x, /*outside=*/true); }
   Matrix gradient(const Matrix& at) const { return loss_gradient(at) + decay(at); }
 
   /// Returns the optimiser's update of x: -lr times a direction.
-  Matrix update(const Matrix& g, Matrix& m) { return -1 * times_lr(direction(g, m)); }
+  Matrix update(const Matrix& g, Matrix& m) { return -1 * times_lr(direction(g, m) + decoupled_decay()); }
   Matrix update(const Matrix& g) { return update(g, keep("m")); }
   Matrix direction(const Matrix& g, Matrix& m) { return settings.hyper.is_adam ? adam(g, m, keep("v"), 1 - momentum()) : sgd(g, m); }
   /// g + beta m with m <- beta m + g, m with heavy ball, g without momentum.

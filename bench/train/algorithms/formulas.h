@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "bench/train/algorithms/formula_codecs.h"
+#include "bench/train/algorithms/formula_federated.h"
 #include "bench/train/algorithms/formula_skewscout.h"
 
 namespace skewbench::train::formulas {
@@ -70,7 +71,7 @@ inline void dgc(World& all) {
   Matrix &v = all.keep("unsent"), &m = all.keep("m");
   if (is_official) {
     v = v + all.direction(all.loss_gradient(all.x), m).each([&](auto, auto k, double d) { return d * all.lr_multiplier[k]; });
-    all.x = all.x - all.times_lr(all.sgd(all.decay(all.x), all.keep("m of decay")));
+    all.x = all.x - all.times_lr(all.sgd(all.decay(all.x), all.keep("m of decay")) + all.decoupled_decay());
   } else {
     v = v + (is_mean ? 1.0 / all.n() : 1.0) * all.update(all.gradient(all.x), m);
   }
@@ -196,7 +197,8 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          } else {
            y = y + g - last;
            last = g;
-           all.x = all.w() * all.x + all.update(y);
+           all.x = all.w() * all.x;
+           all.x = all.x + all.update(y);
            y = all.w() * y;
          }
        }},
@@ -212,19 +214,8 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
        }},
       {"d_psgd", [](World& all) { all.x = all.w() * (all.x + all.update(all.gradient(all.x))); }},
       {"dgc", dgc},
-      {"fedavg",
-       [](World& all) {
-         const int64_t epochs = all.parameters().count("epochs");  // an epoch is one step, because a worker has one sample
-         const int64_t step = all.step, round = epochs > 0 ? epochs : all.parameters().count("every");
-         const bool resets = all.parameters().word("momentum") == "reset";
-         if (resets) all.step %= round;  // Adam counts from the last reset
-         all.x = all.x + all.update(all.gradient(all.x));
-         all.step = step;
-         if ((step + 1) % round != 0) return;
-         if (resets) all.keep("m") = all.keep("v") = all.zeros();
-         all.x = all.mean() * all.x;
-         for (int k = 0; k < 2; ++k) all.count_dense();
-       }},
+      {"diloco", diloco},
+      {"fedavg", fedavg},
       {"gaia", gaia},
       {"qg_dsgdm_n",
        [](World& all) {
@@ -232,8 +223,10 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          const bool is_adam = all.settings.hyper.is_adam, is_published = all.parameters().word("adam") == "published";
          Matrix &m = all.keep("m"), &v = all.keep("v"), used = m, used_v = v;  // the local step's own moments are thrown away
          const Matrix g = all.gradient(all.x);
-         const Matrix next = all.w() * (all.x - all.times_lr(is_adam ? all.adam(g, used, used_v, is_published ? 1 : 1 - all.momentum())
-                                                                     : all.sgd(g, used)));
+         const Matrix next =
+             all.w() *
+             (all.x - all.times_lr(is_adam ? all.adam(g, used, used_v, is_published ? 1 : 1 - all.momentum()) + all.decoupled_decay()
+                                           : all.sgd(g, used)));
          const Matrix difference = all.x - next, unit = difference.each([&](auto i, auto, double value) {
            double square = 0;
            for (const double of_worker : difference[i]) square += of_worker * of_worker;
@@ -256,6 +249,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          all.x = all.x + relayed(all, all.past, all.zeros());
        }},
       {"scadles", scadles},
+      {"scaffold", scaffold},
       {"skewscout", [](World& all) { skewscout(all, table()); }},
       {"sgp",
        [](World& all) {

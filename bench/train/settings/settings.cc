@@ -173,7 +173,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
     located[name] = std::move(value.located);
   }
 
-  one_of(options, "optimizer", {"sgd", "adam"});
+  one_of(options, "optimizer", {"sgd", "adam", "adamw"});
   one_of(options, "momentum-kind", {"nesterov", "heavy_ball"});
   REQUIRE(options.text("optimizer") == "sgd" || options.text("momentum-kind") == standard.text("momentum-kind"),
           "--momentum-kind {} requires --optimizer sgd", options.text("momentum-kind"));
@@ -230,7 +230,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.hyper.lr = options.number("lr");
   settings.hyper.momentum = options.number("momentum");
   settings.hyper.is_nesterov = options.text("momentum-kind") == "nesterov";
-  settings.hyper.is_adam = options.text("optimizer") == "adam";
+  settings.hyper.is_adam = options.text("optimizer") != "sgd";
+  settings.hyper.is_adamw = options.text("optimizer") == "adamw";
   REQUIRE(settings.hyper.momentum >= 0 && settings.hyper.momentum < 1, "--momentum must be in [0, 1), not {}", options.text("momentum"));
   settings.hyper.weight_decay = options.number("weight-decay");
   REQUIRE(settings.hyper.weight_decay >= 0, "--weight-decay must be at least 0, not {}", options.text("weight-decay"));
