@@ -38,7 +38,7 @@ TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
          {"ring", "chain", "star", "complete", "binary_tree", "double_binary_trees", "exponential", "exponential_one_peer"}) {
       for (const AlgorithmEntry& algorithm : algorithm_table()) {
         try {
-          check_topology_of(algorithm, topology::make_topology(topology, std::stoi(workers)));
+          check_topology_of(find_algorithm(algorithm.name), topology::make_topology(topology, std::stoi(workers)));
         } catch (const Error&) {
           continue;  // the algorithm does not support this topology
         }

@@ -211,6 +211,19 @@ class Context {
     else device::run(memory(), arguments);
   }
 
+  /// The same as train(), with the weight decay added to the gradient.
+  void train_with_decay(int worker, const T* parameters, T* gradient) {
+    train(worker, parameters, gradient);
+    if (hyper_.weight_decay != 0) combine_parameters({{1, gradient}, {1, parameters, Times::decay}}, gradient);
+  }
+  /// out <- from - lr gradient, or a heavy-ball step if `momentum` is given. Updates the running statistics, and adds no weight decay.
+  void descend(const T* from, const T* gradient, T* out, Moment momentum = {}) {
+    sgd::Options plain = optimizer();
+    plain.weight_decay = 0, plain.nesterov = false;
+    if (!momentum.values) plain.momentum = 0;
+    step_of(plain, from, gradient, out, momentum);
+  }
+
   /// Returns |a - b|_2 over the parameters. Synchronises with the device.
   double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
   double distance_squared(const T* a, const T* b, int64_t count) {

@@ -52,6 +52,8 @@ struct Rejection {
   std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
 };
 
+inline constexpr const char* kOwnMomentum = "its update rule is always SGD with its own heavy-ball momentum";  ///< a common reason
+
 /// The registration of an algorithm. The command line, --list, case strings and tests are derived from it.
 struct AlgorithmEntry {
   std::string name;  ///< must match the file name
@@ -64,7 +66,8 @@ struct AlgorithmEntry {
   bool tolerates_message_loss = false;  ///< allows --drop; set it if the source defines how to handle a lost message
   bool has_own_weights = false;         ///< ignores the topology's mixing weights, so --weights is rejected
   bool sends_samples = false;           ///< sends samples or activations, so quadratics are rejected
-  double eigenvalues_above = -2;        ///< warns unless the mixing matrix is symmetric with all eigenvalues above this; -2: never
+  /// If set, a run warns unless the mixing matrix is symmetric with all eigenvalues above the result.
+  double (*eigenvalues_above)(const Parameters&) = nullptr;
   Codecs codecs = Codecs::none;
   TunableParameter tunable{};  ///< if set, another algorithm can wrap this one with its parameter `over`
   std::function<std::unique_ptr<Algorithm>(Context<float>&)> make_float{};  // both set by Registered
@@ -86,7 +89,7 @@ ChosenAlgorithm find_algorithm(const std::string& text);
 std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string& option, const std::string& value);
 
 /// Throws if the algorithm does not support the topology. Returns a warning if its mixing weights may cause divergence, otherwise "".
-std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topology& topology);
+std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology);
 
 /// Throws if the algorithm does not support the codec. Returns a warning if the codec causes divergence, otherwise "".
 std::string check_codec_of(const AlgorithmEntry& entry, const codec::Choice& codec);

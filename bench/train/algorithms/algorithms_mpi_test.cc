@@ -287,7 +287,8 @@ TEST(Algorithms, HeterogeneityBiasesOnlyPlainGossip) {
     return largest_distance(problem.run(3000), quadratics_optimum(problem.data));
   };
   EXPECT_GT(error("d_psgd"), 0.01);
-  for (const char* name : {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg"}) EXPECT_LT(error(name), 1e-9) << name;
+  for (const char* name : {"relaysgd", "d2", "gradient_tracking", "gradient_tracking:form=qg", "gradient_tracking:form=momentum"})
+    EXPECT_LT(error(name), 1e-9) << name;
 }
 
 Problem federated(const std::string& algorithm, const std::string& options) {
@@ -321,7 +322,8 @@ TEST(Algorithms, AWholeRoundAtARateOfZeroDoesNoHarm) {
 }
 
 TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
-  for (const std::string name : {"d2", "d2:form=slope", "gradient_tracking", "gradient_tracking:form=qg"}) {
+  for (const std::string name :
+       {"d2", "d2:form=slope", "gradient_tracking", "gradient_tracking:form=qg", "gradient_tracking:form=momentum"}) {
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.05/lr-schedule=warmup:2,decay:4:0.1"), 3);
     Vector sum(2 * kDimension);  // the corrections, then their absolute values
     for (const Vector& row : problem.run(20, false, nullptr, "correction"))
@@ -329,6 +331,31 @@ TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients mo
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, sum.data(), 2 * kDimension, MPI_DOUBLE, MPI_SUM, exchange::test_communicator()->handle()));
     for (std::size_t k = 0; k < kDimension; ++k) EXPECT_LT(std::fabs(sum[k]), 1e-12 * sum[kDimension + k]) << name;
   }
+}
+
+TEST(Algorithms, D2WithMuIsGlobalUpdateTracking) {
+  Problem problem(case_of(find_algorithm("d2").entry, "d2:mu=0.9", 8, "0.03/momentum=0"), 3);
+  expect_equal(problem.run(20), problem.formula(formulas::qg_gutm, 20));
+  expect_equal(problem.run(20, false, nullptr, "half_step"), problem.world.keep("x"));
+}
+
+TEST(Algorithms, ARateOfZeroPutsNoRoundingErrorIntoTheMomentum) {  // W x - x is not exactly 0, and these rules divide it by the rate
+  for (const char* name : {"decentlam", "dpa", "qg_gutm"}) {
+    AlgorithmEntry entry = find_algorithm(name).entry;
+    entry.tested_on = "star";
+    Problem problem(case_of(entry, name, 7, "0/lr-schedule=warmup:2"), 3);
+    SCOPED_TRACE(name);
+    expect_equal(problem.run(20), problem.formula(formulas::table().at(name), 20));
+  }
+}
+
+TEST(Algorithms, MomentumTrackingPaysForOneExactMean) {
+  const auto payload = [](const char* name, int steps) {
+    int64_t bytes = 0;
+    Problem(case_of(find_algorithm(name).entry, name, 8, "0")).run(steps, false, &bytes);
+    return bytes;
+  };
+  EXPECT_EQ(payload("gradient_tracking:form=momentum", 3), 2 * payload("d_psgd", 3) + payload("all_reduce_sgd", 1));
 }
 
 TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
@@ -354,6 +381,8 @@ TEST(Algorithms, EigenvaluesAtTheLimitOfD2GiveAWarning) {
   EXPECT_NE(warning("ring/n8", "d2").find("go down to -0.3333; with --weights lazy none is negative"), std::string::npos)
       << warning("ring/n8", "d2");
   EXPECT_NE(warning("exponential/n8", "d2").find("are not symmetric"), std::string::npos);
+  EXPECT_NE(warning("torus/n16", "d2:mu=0.5").find("above -0.5."), std::string::npos);  // its smallest is -0.6
+  EXPECT_EQ(warning("torus/n16", "d2:mu=0.3") + warning("ring/n8", "d2:mu=0.9"), "");
   EXPECT_EQ(warning("ring/n7", "d2") + warning("ring/n8", "d2", "/weights=lazy") + warning("ring/n8", "d_psgd"), "");
 }
 
@@ -366,13 +395,13 @@ TEST(Algorithms, UnsupportedTopologiesAreRejected) {
                                                      {"relaysgd", "complete", 3},
                                                      {"all_reduce_sgd", "ring", 4},
                                                      {"all_reduce_sgd", "exponential_one_peer", 4}})
-    EXPECT_THROW(check_topology_of(find_algorithm(algorithm).entry, topology::make_topology(topology, workers)), Error)
+    EXPECT_THROW(check_topology_of(find_algorithm(algorithm), topology::make_topology(topology, workers)), Error)
         << algorithm << " on " << topology;
   for (const auto& [algorithm, topology, workers] : {std::tuple{"relaysgd", "chain", 4},
                                                      {"relaysgd", "double_binary_trees", 4},
                                                      {"all_reduce_sgd", "complete", 4},
                                                      {"d_psgd", "ring", 4}})
-    EXPECT_NO_THROW(check_topology_of(find_algorithm(algorithm).entry, topology::make_topology(topology, workers)));
+    EXPECT_NO_THROW(check_topology_of(find_algorithm(algorithm), topology::make_topology(topology, workers)));
 }
 
 }  // namespace

@@ -1,13 +1,15 @@
 // D2, gossip with a correction for data heterogeneity:
 //   h_i = sgd_step(x_i)
-//   x_i = sum_j w_ij (h_j + c_j)
+//   x_i = sum_j w_ij (h_j + mu c_j)
 //   c_i = x_i - h_i                         the corrections' sum is 0
 // Tang et al., "D2: Decentralized training over decentralized data", ICML 2018: x = W (2 x - x' - lr (g - g')), ' being the step before.
 // Three implementations agree at a constant learning rate. When the rate changes by a factor q, they use different c_i:
 //   update       c_i                        epfml/relaysgd algorithms.py d2, used in published runs; also with local momentum
 //   difference   c_i + (1 - q) (h'_i - x'_i)    epfml/quasi-global-momentum decentralized_d2.py: both gradients times the current rate
 //   slope        q c_i                      decentralized_d2_v1.py there: differences of models are divided by the rate that made them
-// W needs eigenvalues above -1/3; with --weights lazy, (W + I) / 2, it is exact diffusion.
+// mu < 1 is Global Update Tracking (GUT; Aketi et al., NeurIPS 2023), and mu = 0 is D-PSGD. GUT's code evaluates the message h_i + mu c_i,
+// and treats a change of the rate like qg_gutm with --momentum 0.
+// W needs eigenvalues above -1 / (1 + 2 mu). With --weights lazy, (W + I) / 2, D2 is exact diffusion.
 #include <cmath>
 #include <optional>
 
@@ -47,6 +49,7 @@ struct D2 : Algorithm {
   }
   Context<T>& ctx;
   const std::string form = ctx.parameters().word("form");
+  const double mu = ctx.parameters().number("mu");
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx, unbiased<T>(ctx.exchange().topology())};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), correction = ctx.vectors("correction");
@@ -54,7 +57,7 @@ struct D2 : Algorithm {
 
   void step() override {
     gossip.average([&](int i) { prepare(i, half(i), correction(i)); }, {{half, ctx.x}});
-    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, half(i)}, {1, correction(i)}}, correction(i)); });
+    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, ctx.x(i)}, {-1, half(i)}, {mu, correction(i)}}, correction(i)); });
   }
 
   void prepare(int i, T* h, T* c) {
@@ -64,18 +67,21 @@ struct D2 : Algorithm {
       ctx.combine_parameters({{1, c}, {1 - ctx.change_of_lr(), (*update)(i)}}, c);
       ctx.combine_parameters({{1, h}, {-1, ctx.x(i)}}, (*update)(i));
     }
-    ctx.combine_parameters({{1, h}, {1, c}}, h);
+    ctx.combine_parameters({{1, h}, {mu, c}}, h);
   }
 };
 
-const Registered<D2> d2{{.name = "d2",
-                         .sentence = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
-                         .runs_on = any_graph,
-                         .tested_on = "ring",
-                         .parameters = {{"form", "update", "update | difference | slope",
-                                         "effect of a learning rate change on the correction; update (none) matches published runs, the "
-                                         "others were published without momentum"}},
-                         .tolerates_message_loss = true,
-                         .eigenvalues_above = -1. / 3}};
+const Registered<D2> d2{
+    {.name = "d2",
+     .sentence = "gossip with a correction for data heterogeneity (Tang et al. 2018)",
+     .runs_on = any_graph,
+     .tested_on = "ring",
+     .parameters = {{"form", "update", "update | difference | slope",
+                     "effect of a learning rate change on the correction; update (none) matches published runs, the "
+                     "others were published without momentum"},
+                    {"mu", "1", "[0, 1]", "weight of the correction; below 1 this is Global Update Tracking (GUT, Aketi et al. 2023)"}},
+     .before_mixing = "half_step",
+     .tolerates_message_loss = true,
+     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); }}};
 
 }  // namespace skewbench::train

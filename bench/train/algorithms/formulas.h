@@ -5,6 +5,7 @@
 
 #include "bench/train/algorithms/formula_codecs.h"
 #include "bench/train/algorithms/formula_federated.h"
+#include "bench/train/algorithms/formula_momentum.h"
 #include "bench/train/algorithms/formula_skewscout.h"
 
 namespace skewbench::train::formulas {
@@ -181,13 +182,18 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          if (form == "update") all.x = all.w() * (x + u + c);
          if (form == "difference") all.x = all.w() * (2 * x - before - all.times_lr(d - last));
          if (form == "slope") all.x = all.w() * (x - all.times_lr(slope + d - last));
+         const double mu = all.parameters().number("mu");
+         all.x = mu * all.x + (1 - mu) * (all.w() * (x + u));  // GUT lies between D2 and D-PSGD
          c = all.x - x - u;
          slope = all.over_lr(x - all.x);
          before = x;
          last = d;
        }},
+      {"decentlam", decentlam},
+      {"dpa", dpa},
       {"gradient_tracking",
        [](World& all) {
+         if (all.parameters().word("form") == "momentum") return momentum_tracking(all);
          Matrix &c = all.keep("c"), &y = all.keep("y"), &last = all.keep("g");
          const Matrix g = all.gradient(all.x);
          if (all.parameters().word("form") == "relaysgd") {
@@ -236,6 +242,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          m = is_adam && !is_published ? used : mu * m + (1 - mu) * (is_adam ? unit : all.over_lr(difference));
          all.x = next;
        }},
+      {"qg_gutm", qg_gutm},
       {"relaysgd",
        [](World& all) {
          const Matrix half = all.x + all.update(all.gradient(all.x));

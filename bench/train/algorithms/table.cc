@@ -96,17 +96,19 @@ void one_lane(const topology::Topology& topology) {
   REQUIRE(topology.lanes == 1, "it sends whole vectors, but {} splits them over {} graphs", topology.name, topology.lanes);
 }
 
-std::string check_topology_of(const AlgorithmEntry& entry, const topology::Topology& topology) {
+std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology) {
+  const AlgorithmEntry& entry = algorithm.entry;
   try {
     entry.runs_on(topology);
   } catch (const Error& error) {
     fail("{}: {}; try --topology {}", entry.name, error.what(), entry.tested_on);
   }
-  if (entry.eigenvalues_above < -1) return "";
+  if (!entry.eigenvalues_above) return "";
+  const double bound = entry.eigenvalues_above(algorithm.parameters);
   const topology::Spectrum spectrum = topology::spectrum(topology);
-  if (spectrum.smallest > entry.eigenvalues_above + 1e-9) return "";  // false for asymmetric weights (NaN)
-  return fmt::format("{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}", entry.name,
-                     entry.eigenvalues_above, topology.name,
+  if (spectrum.smallest > bound + 1e-9) return "";  // false for asymmetric weights (NaN)
+  return fmt::format("{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}",
+                     algorithm.parameters.spelling(), bound, topology.name,
                      spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
                                            : "are not symmetric");
 }

@@ -23,8 +23,9 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
   for (std::string part; std::getline(parts, part, ',');) {
     const auto [name, argument, has_argument] = split_argument(part);
     const auto [first, second, has_second] = split_argument(argument);
-    if (name == "warmup" && has_argument && !has_second) {
+    if ((name == "warmup" || name == "ramp") && has_argument && !has_second) {
       REQUIRE(!std::exchange(has_warmup, true), "--lr-schedule '{}' warms up twice", schedule);
+      is_ramp_ = name == "ramp";
       warmup_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule has a negative length", part);
     } else if (name == "inverse" && has_argument && !has_second) {
@@ -35,15 +36,19 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
       REQUIRE(decays_.back().from.count >= 0 && decays_.back().factor > 0,
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
-      fail("--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS, not '{}'",
-           part);
+      fail(
+          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS, "
+          "not '{}'",
+          part);
     }
   }
 }
 
-double LearningRate::at(double epoch, int64_t step) const {
+double LearningRate::at(double epoch, int64_t step, double epochs_per_step) const {
   const auto now = [&](const Duration& unit) { return unit.is_steps ? static_cast<double>(step) : epoch; };
-  double rate = now(warmup_) < warmup_.count ? base_ * now(warmup_) / warmup_.count : base_;
+  double warmed = now(warmup_);
+  if (is_ramp_) warmed += warmup_.is_steps ? 1 : epochs_per_step;
+  double rate = warmed < warmup_.count ? base_ * warmed / warmup_.count : base_;
   for (const Decay& decay : decays_)
     if (now(decay.from) >= decay.from.count) rate *= decay.factor;
   return halving_.count > 0 ? rate / (1 + now(halving_) / halving_.count) : rate;

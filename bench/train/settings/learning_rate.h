@@ -1,5 +1,6 @@
 // The learning rate schedule: `constant`, or a comma-separated list of these parts:
 //   warmup:EPOCHS        rises linearly from 0 to the base rate, step by step
+//   ramp:EPOCHS          the same, one step ahead, so that it starts above 0: (k + 1) / K of the base rate in step k of K
 //   decay:EPOCH:FACTOR   multiplies by FACTOR from that epoch on
 //   inverse:EPOCHS       divides by 1 + epoch / EPOCHS; gives gamma / k in step k if EPOCHS is the length of one step
 // Each of these times may be given in steps instead: decay:5900steps:0.1 lowers the rate once 5,900 steps are done.
@@ -26,8 +27,8 @@ class LearningRate {
   LearningRate(double base, const std::string& schedule);
 
   /// Returns the rate of a step, where epoch = step / steps_per_epoch. The first step of a warm-up has rate 0, as in epfml/relaysgd, which
-  /// evaluates its schedule before the step.
-  double at(double epoch, int64_t step = 0) const;
+  /// evaluates its schedule before the step. Only a ramp needs `epochs_per_step`.
+  double at(double epoch, int64_t step = 0, double epochs_per_step = 0) const;
 
  private:
   struct Decay {
@@ -36,6 +37,7 @@ class LearningRate {
   };
   double base_;
   Duration warmup_, halving_;  // 0: none
+  bool is_ramp_ = false;
   std::vector<Decay> decays_;
 };
 

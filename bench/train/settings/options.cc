@@ -35,8 +35,8 @@ const std::vector<OptionGroup>& case_options() {
         {"batch", "32", "Samples per worker and step.", kCommon},
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
-         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS (divides by "
-         "1 + epoch / EPOCHS). Times may be steps: decay:5900steps:0.1."},
+         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that starts above 0), "
+         "decay:EPOCH:FACTOR and inverse:EPOCHS (divides by 1 + epoch / EPOCHS). Times may be steps: decay:5900steps:0.1."},
         {"optimizer", "sgd", "Local optimiser: sgd | adam | adamw (beta1 is --momentum, beta2 is 0.999)."},
         {"momentum", "0.9", "Momentum of the local optimiser, or 0 for none."},
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},

@@ -202,7 +202,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   if (const std::string& topology = located["topology"]; !topology.empty()) {
     settings.topology = topology::make_topology(topology, workers, options.text("weights"));
     settings.topology.name = options.text("topology");
-    settings.warning = check_topology_of(algorithm.entry, settings.topology);
+    settings.warning = check_topology_of(algorithm, settings.topology);
   }
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   REQUIRE(options.text("weights") == standard.text("weights") || !algorithm.entry.has_own_weights,

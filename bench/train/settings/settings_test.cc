@@ -199,6 +199,8 @@ TEST(LearningRate, WarmsUpStepByStepFromZero) {
   EXPECT_EQ(rate.at(7), 0.5);
   EXPECT_EQ(LearningRate(0.5, "warmup:0").at(0), 0.5) << "no warm-up at all, not a division by zero";
   EXPECT_EQ(LearningRate(0.5, "warmup:0.25").at(0.125), 0.25);
+  for (const char* ramp : {"ramp:2", "ramp:4steps"})  // one step ahead
+    for (int step = 0; step < 6; ++step) EXPECT_EQ(LearningRate(4, ramp).at(step / 2.0, step, 0.5), std::min(step + 1, 4)) << ramp;
 }
 
 TEST(LearningRate, DecaysFromTheirEpochOn) {

@@ -1,0 +1,51 @@
+// QG-GUTm, Global Update Tracking with quasi-global momentum. The gossip step counts as part of the gradient. ' is the step before.
+//   d_i = g_i + (h_i - x_i) / lr'                   h_i is the model before the last mixing
+//   y_i = d_i - mu d'_i - mu (x_i - r'_i) / lr',    r_i = x_i + (1 + beta) (h_i - x_i)
+//   m_i = beta m_i + y_i,  h_i = h_i - lr m_i
+//   x_i = sum_j w_ij h_j
+// Aketi et al., "Global update tracking", NeurIPS 2023; aparna-aketi/global_update_tracking models/gut.py and gossip/distributed.py.
+// That code also divides by the previous rate, and evaluates h_i (--eval-point before_mixing). Terms whose lr' is 0 are omitted.
+// Without momentum and at a constant rate, this is d2 with the same mu.
+#include "bench/train/algorithms/algorithm.h"
+
+namespace skewbench::train {
+
+template <class T>
+struct QgGutm : Algorithm {
+  explicit QgGutm(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  const double mu = ctx.parameters().number("mu");
+  GossipAverage<T> gossip{ctx};
+  Vectors<T> half = ctx.vectors("half_step", Keep::scratch), momentum = ctx.vectors("momentum");
+  Vectors<T> gap = ctx.vectors("gap"), direction = ctx.vectors("direction"), reference = ctx.vectors("reference");  // h - x, d, r
+
+  void step() override {
+    gossip.average([&](int i) { prepare(i, ctx.x(i), direction(i), reference(i)); }, {{half, ctx.x}});
+    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, half(i)}, {-1, ctx.x(i)}}, gap(i)); });
+  }
+
+  void prepare(int i, T* x, T* d, T* r) {
+    constexpr auto kPerRate = Context<T>::Times::per_rate;
+    const double q = ctx.change_of_lr();  // q / lr = 1 / lr'
+    T* y = ctx.gradient();
+    ctx.train_with_decay(i, x, y);
+    ctx.combine_parameters({{1, x}, {-1, r}}, r);  // rounded once
+    ctx.combine_parameters({{1, d}, {q, r, kPerRate}}, r);
+    ctx.combine_parameters({{1, y}, {q, gap(i), kPerRate}}, d);
+    ctx.combine_parameters({{1, d}, {-mu, r}}, y);
+    ctx.combine_parameters({{1, x}, {1 + ctx.hyper().momentum, gap(i)}}, r);
+    ctx.combine_parameters({{1, x}, {1, gap(i)}}, x);  // h, with the running statistics of x
+    ctx.descend(x, y, half(i), {momentum(i)});
+  }
+};
+
+const Registered<QgGutm> qg_gutm{
+    {.name = "qg_gutm",
+     .sentence = "Global Update Tracking with quasi-global momentum (Aketi et al. 2023)",
+     .runs_on = any_graph,
+     .tested_on = "ring",
+     .parameters = {{"mu", "0.01", "[0, 1]", "weight of the tracking correction; unstable above 1 - momentum"}},
+     .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
+     .before_mixing = "half_step"}};
+
+}  // namespace skewbench::train
