@@ -92,7 +92,7 @@ class SweepTest(FolderTest):
                     self.assertTrue(written & set(cell.ours["algorithm"]), f"{path.stem} has no case for {cell.ours['algorithm']}")
 
     def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
-        for name, count in (("dpa-fashion-mnist", 70), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
+        for name, count in (("dpa-fashion-mnist", 110), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
                             ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1100)):
             stated = [{**options, "skew": "iid"} for options in sweep_file.stated_cases(published.SWEEPS / f"{name}.toml")]  # no splits
             self.assertEqual(len(stated), count, name)
