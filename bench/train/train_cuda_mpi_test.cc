@@ -17,6 +17,7 @@ namespace {
 std::vector<std::string> algorithms() {
   std::vector<std::string> all = {"double_binary_trees/n5/iid/d_psgd"};
   for (const AlgorithmEntry& entry : algorithm_table()) all.push_back(fmt::format("{}/n5/label:60/{}", entry.tested_on, entry.name));
+  all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
   return all;
 }
 
