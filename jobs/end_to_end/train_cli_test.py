@@ -200,6 +200,17 @@ class NamesAndSizes(TrainTest):
         self.assertLessEqual({"d_psgd", "ring", "dirichlet-published:ALPHA", "lenet", "group", "lr-schedule", "fashion_mnist"},
                              {re.sub(r"\[.*", "", line[1]) for line in lines})
 
+    def test_a_listed_method_answers_with_options_that_are_accepted(self):
+        methods = re.findall(r"(?m)^method\t(.*)\t(.*)$", self.run_train("--list")[1])
+        self.assertLessEqual({"DSGD", "DDP", "exact diffusion", "GUT", "FedProx"}, set(dict(methods)))
+        lines = []
+        for name, advice in methods:
+            lines += ["--algorithm\t" + re.sub("[ -]", "_", name.lower()), advice.partition(" (")[0].replace(" ", "\t")]
+        answers = subprocess.run([TRAIN, "--show-configs"], input="\n".join(lines), capture_output=True, text=True).stdout.split("\n\n")
+        for number, (name, advice) in enumerate(methods):
+            self.assertEqual(answers[2 * number], f"error\tfor {name}, use {advice}")
+            self.assertRegex(answers[2 * number + 1], "^case\t", name)
+
 
 class Launches(TrainTest):
     def test_every_rank_fails_and_one_prints(self):

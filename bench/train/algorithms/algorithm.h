@@ -54,10 +54,19 @@ struct Rejection {
 
 inline constexpr const char* kOwnMomentum = "its update rule is always SGD with its own heavy-ball momentum";  ///< a common reason
 
+/// A method from the literature that is a special case of an algorithm, or another name for it.
+struct Alias {
+  std::string name;
+  std::string options;  ///< what follows --algorithm
+  std::string remark{};
+  std::string advice() const { return "--algorithm " + options + (remark.empty() ? "" : " (" + remark + ")"); }
+};
+
 /// The registration of an algorithm. The command line, --list, case strings and tests are derived from it.
 struct AlgorithmEntry {
   std::string name;  ///< must match the file name
   std::string sentence;
+  std::vector<Alias> known_as{};  ///< listed and explained, but not accepted as names, so that a case has one spelling
   void (*runs_on)(const topology::Topology&);
   std::string tested_on;  ///< a topology for 3 to 8 workers, also suggested in errors
   std::vector<Parameter> parameters{};

@@ -51,6 +51,7 @@ struct Choco : Algorithm {
 const Registered<Choco> choco{
     {.name = "choco",
      .sentence = "local SGD step, then gossip of compressed differences (Koloskova et al. 2019)",
+     .known_as = {{"CHOCO-SGD", "choco --codec sign", "or another codec"}},
      .runs_on = one_graph,
      .tested_on = "ring",
      .parameters = {{"step", "0.5", "(0, 1]", "gossip step size, smaller for lossier codecs (published: 0.04 for top_k, 0.45 for sign)"},

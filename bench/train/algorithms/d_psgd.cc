@@ -23,11 +23,13 @@ struct DPsgd : Algorithm {
   }
 };
 
-const Registered<DPsgd> d_psgd{{.name = "d_psgd",
-                                .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
-                                .runs_on = any_graph,
-                                .tested_on = "ring",
-                                .before_mixing = "half_step",
-                                .tolerates_message_loss = true}};
+const Registered<DPsgd> d_psgd{
+    {.name = "d_psgd",
+     .sentence = "local SGD step, then gossip averaging of the models (Lian et al. 2017)",
+     .known_as = {{"DSGD", "d_psgd --momentum 0"}, {"DSGDm", "d_psgd --momentum-kind heavy_ball"}, {"DSGDm-N", "d_psgd"}},
+     .runs_on = any_graph,
+     .tested_on = "ring",
+     .before_mixing = "half_step",
+     .tolerates_message_loss = true}};
 
 }  // namespace skewbench::train

@@ -57,6 +57,9 @@ struct FedAvg : LocalRounds<T> {
 const Registered<FedAvg> fedavg{
     {.name = "fedavg",
      .sentence = "local SGD steps with a periodic exact average of all models (McMahan et al. 2017)",
+     .known_as = {{"Local SGD", "fedavg:every=8 --topology complete", "or another period"},
+                  {"FedProx", "fedavg:mu=0.01 --topology complete", "tune mu"},
+                  {"FedNova", "fedavg:epochs=1,momentum=reset,nova=on --topology complete --momentum-kind heavy_ball"}},
      .runs_on = complete_graph,
      .tested_on = "complete",
      .parameters = round_parameters(

@@ -72,6 +72,7 @@ struct GradientTracking : Algorithm {
 const Registered<GradientTracking> gradient_tracking{
     {.name = "gradient_tracking",
      .sentence = "every worker tracks the mean gradient by gossiping a second vector (Di Lorenzo and Scutari 2016)",
+     .known_as = {{"DIGing", "gradient_tracking:form=qg --momentum 0"}, {"Momentum Tracking", "gradient_tracking:form=momentum"}},
      .runs_on = any_graph,
      .tested_on = "ring",
      .parameters = {{"form", "relaysgd", "relaysgd | qg | momentum",

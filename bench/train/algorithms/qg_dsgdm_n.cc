@@ -60,6 +60,7 @@ struct QgDsgdmN : Algorithm {
 const Registered<QgDsgdmN> qg_dsgdm_n{
     {.name = "qg_dsgdm_n",
      .sentence = "gossip with quasi-global momentum (or Adam moments) estimated from the averaged models (Lin et al. 2021)",
+     .known_as = {{"QG-DSGDm", "qg_dsgdm_n --momentum-kind heavy_ball", "DPA's table means qg_gutm:mu=0"}},
      .runs_on = any_graph,
      .tested_on = "ring",
      .parameters = {{"mu", "0.9", "[0, 1)", "decay factor of the quasi-global momentum"},

@@ -38,6 +38,7 @@ struct RelaySgd : Algorithm {
 const Registered<RelaySgd> relaysgd{
     {.name = "relaysgd",
      .sentence = "local SGD step, then RelaySum averaging on a tree (Vogels et al. 2021)",
+     .known_as = {{"RelaySum", "relaysgd --topology double_binary_trees", "or another tree"}},
      .runs_on = trees,
      .tested_on = "binary_tree",
      .parameters =

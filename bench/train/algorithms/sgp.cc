@@ -43,6 +43,7 @@ struct Sgp : Algorithm {
 const Registered<Sgp> sgp{
     {.name = "sgp",
      .sentence = "local SGD step, then push-sum averaging on any directed graph (Assran et al. 2019)",
+     .known_as = {{"push-sum", "sgp:exchanges=1"}},
      .runs_on = one_lane,
      .tested_on = "exponential_one_peer",
      .parameters = {{"exchanges", "2", "1 | 2", "averaging rounds per step"},

@@ -1,6 +1,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cctype>
 
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/relaysum/relaysum.h"
@@ -25,6 +26,14 @@ const AlgorithmEntry* find_below(const AlgorithmEntry& entry, const std::string&
   const std::string name = at == text.npos ? over->standard : text.substr(begin, text.find(',', begin) - begin);
   const auto below = std::ranges::find(table(), name, &AlgorithmEntry::name);
   return below == table().end() || below->tunable.values.empty() ? nullptr : &*below;
+}
+
+/// Returns the letters and digits of a name in lower case, so that "Local SGD" equals "local_sgd".
+std::string bare_name(const std::string& name) {
+  std::string bare;
+  for (const unsigned char letter : name)
+    if (std::isalnum(letter)) bare += static_cast<char>(std::tolower(letter));
+  return bare;
 }
 
 }  // namespace
@@ -55,6 +64,11 @@ ChosenAlgorithm find_algorithm(const std::string& text) {
       parameters.push_back(std::move(parameter));
     }
     return {entry, Parameters(entry.name, parameters, typed.argument), below};
+  }
+  for (const AlgorithmEntry& entry : table()) {
+    REQUIRE(bare_name(entry.name) != bare_name(typed.name), "for {}, use --algorithm {}", typed.name, entry.name);
+    for (const Alias& alias : entry.known_as)
+      REQUIRE(bare_name(alias.name) != bare_name(typed.name), "for {}, use {}", alias.name, alias.advice());
   }
   fail_unknown("algorithm", typed.name, known);
 }
@@ -110,6 +124,7 @@ std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::
   return fmt::format("{} is stable with symmetric mixing weights whose eigenvalues are all above {:.4g}. Those of {} {}",
                      algorithm.parameters.spelling(), bound, topology.name,
                      spectrum.is_symmetric ? fmt::format("go down to {:.4g}; with --weights lazy none is negative", spectrum.smallest)
+                     : topology.period > 1 ? "change from step to step"
                                            : "are not symmetric");
 }
 

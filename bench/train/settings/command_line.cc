@@ -103,6 +103,8 @@ std::string list_text() {
     }
   };
   add("algorithm", algorithm_table());
+  for (const AlgorithmEntry& entry : algorithm_table())
+    for (const Alias& alias : entry.known_as) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
