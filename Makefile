@@ -6,7 +6,9 @@ UNITY  ?= 1
 PREFIX ?= /usr/local
 DEPS   ?= $(wildcard .deps)
 NVCC   ?= $(shell command -v nvcc 2>/dev/null)
-PYTHON  = $(BUILD)/venv/bin/python
+# PYTHON= on the command line is for `make python`. The suite's own scripts always run in their environment.
+TASK_PYTHON := $(if $(filter command,$(origin PYTHON)),$(PYTHON))
+override PYTHON = $(BUILD)/venv/bin/python
 # `python -m` must find this folder, and pip must not count foreign packages as installed.
 unexport PYTHONSAFEPATH PYTHONPATH
 
@@ -51,7 +53,7 @@ PAUSING = python3 -Bm jobs.idle
 RUN_TESTS = $(PYTHON) -m jobs.run_tests --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
 # $(call build_tests,OPTIONS): the recipe that builds what the chosen tests need. Under -n it must not start Python.
 build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS))),,run)), \
-  $(RUN_TESTS) $(1) --targets | xargs -r $(PARALLEL_MAKE),$(PARALLEL_MAKE) programs tests)
+  $(RUN_TESTS) $(1) --targets | xargs -r $(PARALLEL_MAKE),$(PARALLEL_MAKE) $(BUILD)/bin/python programs tests)
 
 ## Start
 .PHONY: run test test-slurm test-full
@@ -80,13 +82,19 @@ test-full: setup ## all tests, including the long matrices
 set_up = DEPS=$(call quote,$(DEPS)) DATA=$(call quote,$(DATA)) MPICXX='$(MPICXX)' CXX='$(CXX)' NVCC='$(NVCC)' OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) jobs/setup/install.sh $(BUILD)
 
-.PHONY: setup deps venv driver build programs tests install uninstall
+.PHONY: setup deps venv python driver build programs tests install uninstall
 setup: ## install missing packages, make the Python environment
 	$(call set_up)
 	echo 'setup: ready, $(if $(NVCC),with $(NVCC),without CUDA: there is no nvcc)'
 
 venv:
 	$(call set_up,all_but_python)
+
+python: venv ## set up PyTorch for --task; PYTHON=PATH uses your own
+	PYTHONPATH=$(call quote,$(PYTHONPATH)) $(PYTHON) -Em jobs.python_setup --build $(BUILD) --python=$(call quote,$(TASK_PYTHON))
+
+$(BUILD)/bin/python: always
+	$(PYTHON) -m jobs.python_setup --build $(BUILD) --for-tests
 
 driver:
 	$(call set_up,gtest benchmark tools $(if $(filter run,$(MAKECMDGOALS)),,fashion_mnist))
@@ -104,7 +112,7 @@ tests: $(TEST_PROGRAMS) ## build the test programs; SANITIZE=1 adds sanitizers
 
 INSTALL_TO = $(call quote,$(call absolute,$(DESTDIR))$(call absolute,$(PREFIX)))
 install: build ## install the command `skewbench` into PREFIX=/usr/local
-	jobs/setup/install_programs.sh $(INSTALL_TO) $(BUILD) $(notdir $(PROGRAMS)) prepare
+	jobs/setup/install_programs.sh $(INSTALL_TO) $(BUILD) $(notdir $(PROGRAMS) $(wildcard $(BUILD)/bin/python)) prepare
 
 uninstall: ## remove it from PREFIX; both take DESTDIR
 	jobs/setup/install_programs.sh $(INSTALL_TO)

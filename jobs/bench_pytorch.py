@@ -7,10 +7,8 @@ The first start installs PyTorch into BUILD/pytorch.
 import argparse
 import contextlib
 import json
-import os
 import re
 import runpy
-import shutil
 import statistics
 import subprocess
 import sys
@@ -20,53 +18,11 @@ if not __package__:  # started by path
     runpy.run_path(str(Path(__file__).resolve().with_name("bootstrap.py")))
 
 from jobs import launch
+from jobs.python_setup import output, pytorch
 
 JOBS = Path(__file__).resolve().parent
 LAYOUTS = ("channels_last", "contiguous_format")
-REQUIREMENTS = JOBS / "setup/pytorch.txt"
 TURN_SECONDS = 0.3
-
-
-def output(*command, text=None):
-    return subprocess.run(command, input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
-def build_cuda_stub(site):
-    """Builds a stub for the 2 GB of NVIDIA libraries that PyPI's x86-64 PyTorch links but never calls on a CPU. Every function of the
-    stub returns 100, CUDA's code for "no device"."""
-    names, libraries = {}, set()
-    for library in (site / "torch/lib").glob("*.so"):
-        for symbol in output("nm", "-D", "--undefined-only", library).split():
-            name, _, version = symbol.partition("@")
-            if re.match(r"__cuda|cu|nccl|nvrtc|nvshmem", name):
-                names.setdefault(version, set()).add(name)
-        libraries |= set(re.findall(r"NEEDED +(lib(?:cu|nccl|nvrtc|nvshmem)\S+)", output("objdump", "-p", library)))
-    if not libraries:
-        return
-    folder = site / "nvidia/cu13/lib"  # where PyTorch looks for them first
-    folder.mkdir(parents=True)
-    versions = folder / "versions"
-    versions.write_text("".join(f"{version} {{ global: {'; '.join(sorted(of))}; }};\n" for version, of in names.items() if version))
-    source = "".join(f"int {name}(void) {{ return 100; }}\n" for name in sorted(set().union(*names.values())))
-    output(os.environ.get("CC", "gcc"), "-w", "-fno-builtin", "-shared", "-fPIC", f"-Wl,--version-script={versions}",
-           "-o", folder / "none.so", "-x", "c", "-", text=source)
-    for name in libraries:
-        (folder / name).symlink_to("none.so")
-
-
-def pytorch(build):
-    """Installs PyTorch if necessary and returns its Python. Raises CalledProcessError if pip or the compiler fails."""
-    folder = build / "pytorch"
-    stamp = folder / "requirements"
-    if not stamp.exists() or stamp.read_text() != REQUIREMENTS.read_text():
-        print(f"# Installing PyTorch from PyPI into {os.path.relpath(folder)}: 535 MB to download, 1.3 GB on disk, once", flush=True)
-        shutil.rmtree(folder, ignore_errors=True)
-        output(build / "venv/bin/python", "-m", "venv", folder)
-        output(folder / "bin/python", "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-input", "--no-deps",
-               "-r", REQUIREMENTS)
-        build_cuda_stub(next(folder.glob("lib/python*/site-packages")))
-        stamp.write_text(REQUIREMENTS.read_text())
-    return folder / "bin/python"
 
 
 class StepTimer:
@@ -139,8 +95,6 @@ def main(arguments):
         print(f"{'# samples/s':<22}{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}")
         for model in options.models or known:
             compare(model, build / "bin/bench_train", python, options)
-    except subprocess.CalledProcessError as error:
-        sys.exit(f"bench_pytorch: {' '.join(map(str, error.cmd[:5]))} ... ended with exit code {error.returncode}")
     except RuntimeError as error:
         sys.exit(f"bench_pytorch: {error}")
     print("# ratio: to PyTorch's better layout. Peak: the core's fused multiply-adds,")

@@ -30,6 +30,8 @@ INCLUDES = [
 ]
 # Python packages may import the packages listed for them. Cycles between modules are forbidden, even through imports inside functions.
 IMPORTS = {"analysis": ["partitions"], "partitions": ["analysis", "jobs"], "jobs": ["analysis", "partitions"]}
+# This folder runs in the user's interpreter, where those names may be the user's modules. Only its tests import them.
+PACKAGE = "bench/python/"
 PATH_EDIT = re.compile(r"\bsys\.path(\.(insert|append|extend)|(\[.*\])? *\+?= )")
 CODE_FOLDERS = ("kernels", "comm", "partitions", "bench")
 TOP = set(CODE_FOLDERS) | {"jobs", "results", "analysis", ".ci", ".gitignore", ".clang-format", "Makefile", "README.md", "LICENSE"}
@@ -102,8 +104,11 @@ def check_imports(sources):
     for path, lines in sources.items():
         own, found = path.partition("/")[0], list(imports(lines))
         graph[path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")] = [module for _, module in found]
+        allowed = [own, *IMPORTS.get(own, [])]
+        if path.startswith(PACKAGE):
+            allowed = ["skewbench", *(IMPORTS if path.endswith(("_test.py", "fixture.py")) else ())]
         for number, package in sorted({(number, module.partition(".")[0]) for number, module in found}):
-            if package in IMPORTS and package not in (own, *IMPORTS.get(own, [])):
+            if package in (*IMPORTS, "skewbench") and package not in allowed:
                 yield f"{path}:{number}: {own} must not import {package}"
     try:
         graphlib.TopologicalSorter(graph).prepare()
@@ -138,8 +143,8 @@ def check_path(path):
         yield "the file's name is not snake_case"
     if suffix in CODE and words(name) & VAGUE:
         yield f"the file name contains '{(words(name) & VAGUE).pop()}'; describe what it does instead"
-    if suffix == ".py" and path.split("/")[0] not in IMPORTS:
-        yield "Python belongs in jobs/, analysis/ and partitions/ only"
+    if suffix == ".py" and path.split("/")[0] not in IMPORTS and not path.startswith(PACKAGE):
+        yield f"Python belongs in jobs/, analysis/, partitions/ and {PACKAGE} only"
 
 
 def check_text(path, lines):
@@ -150,7 +155,7 @@ def check_text(path, lines):
     for number, line in enumerate(lines, 1):
         if found := MACHINE_PATH.search(line):
             yield number, f"machine-specific path: {line[found.start() :].split()[0]}"
-        if PATH_EDIT.search(line):
+        if PATH_EDIT.search(line) and not path.startswith(f"{PACKAGE}skewbench/"):  # it loads the user's files
             yield number, "do not patch the import path; use python -m or jobs/bootstrap.py"
         if suffix not in TEXT and not MAKE.search(name):
             continue
@@ -171,7 +176,7 @@ def check_text(path, lines):
 
 
 def folders_without_readme(paths):
-    folders = {str(Path(path).parent) for path in paths if not path.startswith(".")}
+    folders = {str(Path(path).parent) for path in paths if not path.startswith((".", f"{PACKAGE}skewbench/"))}  # described one level up
     return sorted(folder for folder in folders if str(Path(folder) / "README.md") not in paths)
 
 

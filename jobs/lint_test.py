@@ -64,6 +64,9 @@ class RuleTest(FolderTest):
         self.assert_clean("jobs/a.py", "from analysis import b\n")
         for line in ("import jobs", "from jobs import a", "from jobs.a import f", "def f(): import jobs.a"):
             self.assert_broken("analysis/b_test.py", line, 1, "must not import jobs")
+        self.assert_clean("bench/python/a_test.py", "import analysis, skewbench\n")
+        self.assert_broken("bench/python/a.py", "import analysis\n", 1, "must not import analysis")
+        self.assert_broken("jobs/c.py", "import skewbench\n", 1, "must not import skewbench")
         self.assert_broken("jobs/c.py", "sys." "path.insert(0, '..')\n", 1, "import path")
         self.assert_clean("jobs/a.py", "from jobs import c\n")
         self.assert_clean("jobs/c.py", "def f():\n    from jobs.a import g\n")

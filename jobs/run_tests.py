@@ -8,6 +8,7 @@ import collections
 import os
 import re
 import runpy
+import shutil
 import signal
 import subprocess
 import sys
@@ -167,6 +168,17 @@ def find_runs(root, build, full, cuda):
     for source in sorted(path for folder in ("jobs", "analysis", "partitions") for path in (root / folder).rglob("*_test.py")):
         module = ".".join(source.relative_to(root).with_suffix("").parts)
         runs.append(Run(str(source.relative_to(root)), [sys.executable, str(ROOT / "jobs/unittest_lines.py"), module], source=source))
+    return runs + pytorch_runs(root, build)
+
+
+def pytorch_runs(root, build):
+    """Returns the Runs of bench/python. They use the interpreter that the driver starts for a task."""
+    python, folder, runs = os.environ.get("SKEWBENCH_PYTHON") or str(build / "bin/python"), root / "bench/python", []
+    skip = "" if shutil.which(python) else "PyTorch is not set up; `make python` installs it or says why it cannot"
+    for source in sorted(folder.rglob("*_test.py")):
+        module = ".".join(source.relative_to(folder).with_suffix("").parts)
+        runs.append(Run(str(source.relative_to(root)), [python, str(ROOT / "jobs/unittest_lines.py"), module], skip=skip, source=source,
+                        environment={"SKEWBENCH_PYTHON": python, "PYTHONPATH": f"{folder}:{root}", "OMP_NUM_THREADS": "1"}))
     return runs
 
 
@@ -216,6 +228,7 @@ def targets(run, build, cuda):
         return [run.program.relative_to(build)]
     text = run.source.read_text(encoding="utf-8") if run.source else ""
     driver = ["bin/train"] if re.search(r"\bTRAIN\b|from jobs\.end_to_end\.", text) else []  # imported from a fixture
+    driver += ["bin/python"] if "SKEWBENCH_PYTHON" in run.environment else []
     return [name for name in driver + re.findall(r'"((?:cuda_on_cpu/)?bin/\w+)"', text) if cuda != "none" or not name.startswith("cuda")]
 
 
