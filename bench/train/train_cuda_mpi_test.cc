@@ -49,9 +49,11 @@ TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
 
 TEST(TrainCuda, CodecsMatchTheHost) {
   NEEDS_DEVICE();
-  for (const char* algorithm : {"complete/n5/iid/all_reduce_sgd", "ring/n5/iid/choco"})
+  for (const AlgorithmEntry& entry : algorithm_table())
     for (const char* codec : {"qsgd:estimate=contractive", "top_k:share=0.1"}) {
-      SCOPED_TRACE(std::string(algorithm) + " " + codec);
+      if (entry.codecs == Codecs::none) continue;
+      const std::string algorithm = entry.tested_on + "/n5/iid/" + entry.name;
+      SCOPED_TRACE(algorithm + " " + codec);
       const std::string host = case_of("synthetic:6x6x1,3,60,20/mlp/none", algorithm, std::string("/kernels=ref/codec=") + codec);
       expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
     }

@@ -1,12 +1,15 @@
 """The driver's options for published set-ups against NumPy: pixels, initial values, lengths in steps, points of evaluation, FedAvg by
 local epochs and --stop-at. Each worker holds copies of one image, so its gradient does not depend on the order of its samples."""
 
+import re
 import signal
+import subprocess
 
 import h5py
 import numpy as np
 
-from jobs.end_to_end.train_run_test import SECONDS, SMALL, RunTest, contents
+from jobs import launch
+from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
 
 SHARDS = np.array([3, 30, 8, 13, 21])
 N, BATCH, RATE, SHAPE = len(SHARDS), 4, 0.05, (5, 5, 3)
@@ -93,9 +96,15 @@ class Formulas(RunTest):
         assert_close(got[-1], x)
 
     def test_evaluation_leaves_training_alone(self):
-        for algorithm in ("d_psgd", "qg_dsgdm_n", "relaysgd"):
+        def supporting(*option):  # the error for an algorithm that lacks an option lists those that have it
+            error = subprocess.run([TRAIN, "--show-case", "--algorithm", "fedavg", "--topology", "complete", *option],
+                                   env=launch.environment(), capture_output=True, text=True, timeout=SECONDS).stderr
+            return re.search(r"\w+(, \w+)+", error)[0].split(", ")
+
+        lossy = supporting("--drop", "0.1")
+        for algorithm in supporting("--eval-point", "before_mixing"):  # with next to no momentum, all take the same first step
             with self.subTest(algorithm):
-                options = {"algorithm": algorithm, "topology": "chain", "momentum": "0.5", "momentum-kind": "heavy_ball", "drop": "0.1"}
+                options = {"algorithm": algorithm, "topology": "chain", "momentum": "1e-9", "drop": "0.1" if algorithm in lossy else "0"}
                 got, want = self.train(options | UNMIXED), self.train(options)
                 for name in ("trajectory", "train_loss", "payload_bytes", "wire_bytes", "virtual_seconds"):
                     np.testing.assert_array_equal(got[name], want[name], name)

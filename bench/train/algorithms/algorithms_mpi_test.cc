@@ -89,14 +89,18 @@ struct Problem {
     world.x0 = world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
   }
 
+  Trainer<double> make_trainer(const exchange::Communicator& communicator) {
+    dataset = quadratics_dataset(data, "quadratics", "random");
+    partitions::Partition partition;
+    for (int64_t i = 0; i < settings.workers; ++i) partition.push_back({i});
+    return {settings, dataset, partition, communicator, task};
+  }
+
   /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty. With `of_statistic`, a row
   /// holds the running statistic instead of the parameters.
   Matrix run(int steps, bool of_statistic = false, int64_t* payload_of_first = nullptr, const std::string& name = "x",
              const exchange::Communicator& communicator = *exchange::test_communicator()) {
-    const auto dataset = quadratics_dataset(data, "quadratics", "random");
-    partitions::Partition partition;
-    for (int64_t i = 0; i < settings.workers; ++i) partition.push_back({i});
-    Trainer<double> trainer(settings, dataset, partition, communicator, task);
+    Trainer<double> trainer = make_trainer(communicator);
     for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
     if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
     Matrix rows(static_cast<std::size_t>(settings.workers), 0);
@@ -123,6 +127,7 @@ struct Problem {
   QuadraticsData data;
   std::shared_ptr<TwoTensors> task;
   World world;
+  partitions::Dataset dataset;
 
  private:
   void place_start(double start) {
@@ -235,11 +240,67 @@ TEST_P(EveryAlgorithm, KeepsRunningStatisticsLocalOrFrozen) {
   }
 }
 
-TEST(Algorithms, MixedStatisticsAreAveragedLikeParameters) {
-  for (const char* name : {"all_reduce_sgd", "d_psgd"}) {
-    Problem mixed(case_of(find_algorithm(name).entry, name, 8, "0/running-stats=mixed"));
-    expect_equal(mixed.run(9, true), statistics(mixed, mixed.world.w(), 9));  // on a complete graph these weights are the mean
+/// Returns whether all workers, which must be local, have the same elements from `begin` to `end`.
+template <class T>
+bool all_agree(Context<T>& ctx, int64_t begin, int64_t end) {
+  bool agree = true;
+  ctx.for_each_worker([&](int i) { agree &= std::equal(ctx.x(i) + begin, ctx.x(i) + end, ctx.x(0) + begin); });
+  return agree;
+}
+
+// The statistic is a variance whose batch value is 1 on one worker and 0 on the others. It must take part in every average of the
+// parameters, but in no correction or momentum, which could make it negative.
+TEST_P(EveryAlgorithm, MixedStatisticsAreAveragedLikeParameters) {
+  const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  for (const auto& [algorithm, options] : cases_to_try(entry)) {
+    const std::string text = case_of(entry, algorithm, 8, "0.03/lr=0.002/running-stats=mixed" + options);
+    SCOPED_TRACE(text);
+    if (rejects(algorithm, "/running-stats=mixed")) {
+      EXPECT_THROW(parse_case(text), Error);
+      continue;
+    }
+    Problem problem(text, 3);
+    for (std::size_t i = 0; i < 8; ++i) problem.data.b[i * kDimension] = i == 5;
+    Trainer<double> trainer = problem.make_trainer(alone);
+    Context<double>& ctx = trainer.context();
+    const int64_t at = ctx.layout().statistics_begin();
+    double mean = 0, exact_mean = kFirstStatistic;
+    for (int step = 0; step < 200 || trainer.algorithm().steps_since_average() > 0; ++step) {
+      trainer.step(static_cast<double>(step) / kStepsPerEpoch);
+      exact_mean += 0.1 * (1. / 8 - exact_mean), mean = 0;
+      for (int i = 0; i < 8; ++i) {
+        ASSERT_GE(ctx.x(i)[at], 0) << "worker " << i << ", step " << step;
+        mean += ctx.x(i)[at] / 8;
+      }
+      ASSERT_TRUE(step == 0 || !all_agree(ctx, 0, at) || all_agree(ctx, at, at + 1)) << "only the parameters agree in step " << step;
+      if (entry.runs_on == trees) continue;                    // relayed values arrive late
+      ASSERT_NEAR(mean, exact_mean, 1e-6) << "step " << step;  // codecs send floats
+    }
+    EXPECT_NEAR(mean, 1. / 8, 1e-3);
+    EXPECT_LT(ctx.x(5)[at], 0.6) << "a local statistic would be 1";
   }
+}
+
+TEST(Algorithms, ThoseThatSendSamplesShareTheirStatistics) {  // they train a single model
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  for (const AlgorithmEntry& entry : algorithm_table()) {
+    if (!entry.sends_samples) continue;
+    const Settings settings = parse_case(fmt::format(
+        "train:synthetic:12x12x1,3,60,20/lenet5/batch/{}/n3/iid/{}/seed1/batch=3/running-stats=mixed", entry.tested_on, entry.name));
+    const CaseData data = load_case(settings);
+    Trainer<float> trainer(settings, data.dataset, data.partition, alone);
+    trainer.step(0);
+    Context<float>& ctx = trainer.context();
+    ctx.complete_models();
+    EXPECT_TRUE(all_agree(ctx, 0, ctx.layout().size())) << entry.name;
+    EXPECT_NE(ctx.x(0)[ctx.layout().statistics_begin()], ctx.initial()[ctx.layout().statistics_begin()]) << entry.name;
+  }
+}
+
+TEST(Algorithms, GossipMixesStatisticsWithTheMixingWeights) {
+  Problem mixed(case_of(find_algorithm("d_psgd").entry, "d_psgd", 8, "0/running-stats=mixed"));
+  expect_equal(mixed.run(9, true), statistics(mixed, mixed.world.w(), 9));
 }
 
 // One step with tensors of 7 and 3 doubles and 7 receivers. An index has 4 bytes, and messages are padded to whole doubles.
@@ -321,10 +382,14 @@ TEST(Algorithms, AWholeRoundAtARateOfZeroDoesNoHarm) {
     expect_equal(federated(algorithm, "/lr-schedule=warmup:2").run(9), federated("all_reduce_sgd", "/lr-schedule=warmup:2").run(9));
 }
 
-TEST(Algorithms, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
-  for (const std::string name :
-       {"d2", "d2:form=slope", "gradient_tracking", "gradient_tracking:form=qg", "gradient_tracking:form=momentum"}) {
+TEST_P(EveryAlgorithm, CorrectionsSumToZeroWhateverTheRate) {  // so only gradients move the mean model
+  for (const std::string& name : variations(find_algorithm(GetParam()).entry)) {
+    if (name == "d2:form=difference") continue;  // it rescales an update that has already been applied
     Problem problem(case_of(find_algorithm(name).entry, name, 8, "0/lr=0.05/lr-schedule=warmup:2,decay:4:0.1"), 3);
+    const auto has_correction = [](Trainer<double>&& trainer) {
+      return std::ranges::count(trainer.context().state().arrays(), "correction", &StateTable::Array::name) > 0;
+    };
+    if (!has_correction(problem.make_trainer(*exchange::test_communicator()))) continue;
     Vector sum(2 * kDimension);  // the corrections, then their absolute values
     for (const Vector& row : problem.run(20, false, nullptr, "correction"))
       for (std::size_t k = 0; k < row.size(); ++k) sum[k] += row[k], sum[kDimension + k] += std::fabs(row[k]);

@@ -23,9 +23,7 @@ namespace skewbench::train {
 
 template <class T>
 struct Dgc : Algorithm {
-  explicit Dgc(Context<T>& c) : ctx(c) {
-    REQUIRE(!is_official || !ctx.hyper().mix_statistics, "dgc:form=official does not support --running-stats mixed");
-  }
+  explicit Dgc(Context<T>& c) : ctx(c) {}
   Context<T>& ctx;
   const bool is_official = ctx.parameters().word("form") == "official";
   const double share = ctx.parameters().word("updates") == "mean" ? 1.0 / ctx.workers() : 1;  // weight of a worker's step in quagmire
@@ -50,7 +48,7 @@ struct Dgc : Algorithm {
 
   void accumulate_step(int i) {
     local.take(i, half(i));
-    updates.accumulate(share, ctx.x(i), half(i), unsent(i), unsent(i));
+    updates.accumulate(share, ctx.x(i), half(i), unsent(i));
     ctx.copy_unexchanged(half(i), ctx.x(i));
   }
 
@@ -95,6 +93,7 @@ const Registered<Dgc> dgc{
                     {"masking", "on", "on | off", "reset the momentum of the sent coordinates"},
                     {"updates", "published", "published | mean",
                      "quagmire only: sum the updates (n times all_reduce_sgd's step), or average them"}},
+     .rejects = {{"running-stats=mixed", "its messages hold gradients only", "form=official"}},
      .has_own_weights = true,
      .tunable = {"stage",
                  {"8", "4", "3", "2", "1", "0.5", "0.2", "0.1"}}}};  // 8 to 1: SkewScout's list, from memory; the rest is for short runs

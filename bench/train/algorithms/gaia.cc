@@ -2,7 +2,8 @@
 //   h_i = sgd_step(x_i),  v_i = v_i + h_i - x_i                      v_i: the unsent updates
 //   S_i = coordinates where |v_i / h_i| > T                          always where h_i is 0
 //   x_i = h_i + sum over j != i of v_j on S_j,  v_i = 0 on S_i
-// `updates=mean` scales every h - x by 1/n.
+// `updates=mean` scales every h - x by 1/n. Mixed running statistics are averaged in every step: n decreases that were each held back until
+// they reached T would make a variance negative.
 //
 // Hsieh et al., NSDI 2017, as run by Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp). That code sums the
 // updates, so n workers move n times as far as all_reduce_sgd, and its configurations divide the learning rate by n. It uses T = 0.2 in
@@ -34,13 +35,13 @@ struct Gaia : Algorithm {
     ctx.for_each_worker([&](int i) {
       T *x = ctx.x(i), *v = unsent(i);
       local.take(i, half(i));
-      updates.accumulate(share, x, half(i), v, v);
-      updates.accumulate(share, x, half(i), x, x);
+      updates.accumulate(share, x, half(i), v);
+      ctx.combine_parameters({{share, half(i)}, {-share, x}, {1, x}}, x);
       ctx.copy_unexchanged(half(i), x);
       updates.take_significant(i, threshold(), x, v);
     });
     updates.exchange();
-    const auto parts_of = [&](int64_t length) { return std::vector{updates.significant_part(length)}; };
+    const auto parts_of = [&](int64_t length) { return updates.significant_parts(length); };
     ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, parts_of, ctx.x(i)); });
   }
 };

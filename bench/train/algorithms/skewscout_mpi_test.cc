@@ -48,9 +48,11 @@ TEST(SkewScout, LoosensWhileItIsWithin) {
 }
 
 TEST(SkewScout, TravellingChangesNothingButBytes) {
-  for (const std::string over : {"gaia:threshold=0.1", "fedavg:every=5", "dgc:stage=0.5"}) {
+  for (const AlgorithmEntry& entry : algorithm_table()) {
+    if (entry.tunable.values.empty()) continue;
+    const std::string name = entry.name, parameters = entry.tunable.parameter + "=" + entry.tunable.values[0],
+                      over = name + ":" + parameters;
     SCOPED_TRACE(over);
-    const auto [name, parameters, has_parameters] = split_argument(over);
     const Outcome plain = after(12, over), travelling = after(12, "skewscout:over=" + name + ",controller=none,travel=3," + parameters);
     expect_payload(travelling, 4, plain);
     EXPECT_TRUE(name != "dgc" || travelling.recorded.at("accuracy_loss")[0] == 0) << "its models are equal at every step";
@@ -60,7 +62,7 @@ TEST(SkewScout, TravellingChangesNothingButBytes) {
 
 TEST(SkewScout, RejectsUntunableAlgorithmsAndValues) {
   for (const auto& [text, sentence] : {std::pair{"skewscout:threshold=0.15", "Known: 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5"},
-                                       {"skewscout:over=d_psgd", "Known: dgc, fedavg, gaia"},
+                                       {"skewscout:over=d_psgd", "'d_psgd'"},
                                        {"skewscout:over=fedavg,threshold=0.1", "parameter of skewscout 'threshold'"}}) {
     const std::string message = refusal([name = text] { find_algorithm(name); });
     EXPECT_NE(message.find(sentence), std::string::npos) << message;

@@ -31,10 +31,14 @@ struct SlowMo : Algorithm {
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();
-    ctx.combine_parameters({{1, slow_model}, {-1, mean.of(ctx.x)}}, moved);  // rounded once
+    const T* average = mean.of(ctx.x);
+    ctx.combine_parameters({{1, slow_model}, {-1, average}}, moved);  // rounded once
     ctx.combine_parameters({{ctx.parameters().number("slow_momentum"), slow_momentum}, {1, moved, Times::per_rate}}, slow_momentum);
     ctx.combine_parameters({{1, slow_model}, {-ctx.parameters().number("slow_rate"), slow_momentum, Times::rate}}, slow_model);
-    ctx.for_each_worker([&](int i) { ctx.combine_parameters({{1, slow_model}}, ctx.x(i)); });
+    ctx.for_each_worker([&](int i) {
+      ctx.copy(average, ctx.x(i), ctx.exchanged());  // mixed running statistics take the mean, without momentum
+      ctx.combine_parameters({{1, slow_model}}, ctx.x(i));
+    });
   }
 };
 

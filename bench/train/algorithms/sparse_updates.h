@@ -35,15 +35,15 @@ class SparseUpdates {
         ctx.exchange().open({.name = "sparse_updates", .element_bytes = sizeof(T), .bound = 2 * ctx.exchanged(), .fixed_length = false});
   }
 
-  /// out = base + share (to - from) over the exchanged elements. Running statistics always get the weight 1/n, because a sum over workers
+  /// sum += share (to - from) over the exchanged elements. Running statistics always get the weight 1/n, because a sum over workers
   /// could make a variance negative.
-  void accumulate(double share, const T* from, const T* to, const T* base, T* out) {
+  void accumulate(double share, const T* from, const T* to, T* sum) {
     const int64_t begin = ctx_.layout().statistics_begin();
-    const auto sum = [&](int64_t at, int64_t count, T weight) {  // this order keeps the difference of close vectors exact
-      mix({{to + at, 1, weight}, {from + at, 1, -weight}, {base + at, 1, 1}}, count, out + at);
+    const auto add_to = [&](int64_t at, int64_t count, T weight) {  // this order keeps the difference of close vectors exact
+      mix({{to + at, 1, weight}, {from + at, 1, -weight}, {sum + at, 1, 1}}, count, sum + at);
     };
-    sum(0, begin, static_cast<T>(share));
-    if (ctx_.exchanged() > begin) sum(begin, ctx_.exchanged() - begin, T{1} / static_cast<T>(ctx_.workers()));
+    add_to(0, begin, static_cast<T>(share));
+    if (ctx_.exchanged() > begin) add_to(begin, ctx_.exchanged() - begin, T{1} / static_cast<T>(ctx_.workers()));
   }
 
   /// Moves the largest coordinates of each part from v into the worker's next message, leaving zeros. Doubles are compared as floats.
@@ -64,19 +64,20 @@ class SparseUpdates {
   }
 
   /// Moves the coordinates with |v / w| > threshold into the message (kernels/quantize/sparse.h). If at least half of the parameters
-  /// qualify, it takes the whole vector, which needs no more bytes.
+  /// qualify, it takes the whole vector, which needs no more bytes. Mixed running statistics are always taken.
   void take_significant(int worker, double threshold, const T* w, T* v) {
-    const int64_t count = ctx_.exchanged();
+    const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count;
     int64_t found = 0;
     run(quantize::Significant<T>{{count, threshold}, v, w, indices_.data(), found_.data()});
     memory_.download(&found, found_.data(), sizeof found);
-    take(worker, {significant_part(2 * found >= ctx_.layout().parameters() ? count : elements(found, found))}, v);
+    take(worker, significant_parts(statistics + (2 * found >= ctx_.layout().parameters() ? count : elements(found, found))), v);
   }
 
-  /// Infers the part from the length of a take_significant() message.
-  SparsePart significant_part(int64_t length) const {
-    const int64_t count = ctx_.exchanged(), size = sizeof(T);
-    return length == count ? SparsePart{0, count, count, true} : SparsePart{0, count, length * size / (size + 4)};
+  /// Infers the parts from the length of a take_significant() message.
+  std::vector<SparsePart> significant_parts(int64_t length) const {
+    const int64_t count = ctx_.layout().statistics_begin(), statistics = ctx_.exchanged() - count, size = sizeof(T);
+    length -= statistics;
+    return {{0, count, length == count ? count : length * size / (size + 4), length == count}, {count, statistics, statistics, true}};
   }
 
   /// Zeroes `vector` at the indices in the worker's message.
@@ -92,16 +93,17 @@ class SparseUpdates {
     ctx_.exchange().run(ctx_.exchange().rounds(), {channel_});
   }
 
-  /// Adds all workers' messages to `out` in worker order, skipping `to` unless `with_own`. parts_of(length) returns a message's parts.
+  /// Adds all workers' messages to `out` in worker order, skipping the parameters of `to` unless `with_own`.
+  /// parts_of(length) returns a message's parts.
   template <class PartsOf>
   void add(int to, bool with_own, PartsOf parts_of, T* out) {
     for (int from = 0; from < ctx_.workers(); ++from) {
-      if (from == to && !with_own) continue;
       const exchange::Slice slice =
           from == to ? exchange::Slice{of(to).data.data(), of(to).length} : ctx_.exchange().received(channel_, from, to);
-      REQUIRE(!slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}", ctx_.parameters().spelling(), to,
-              from);
+      REQUIRE(from == to || !slice.lost(), "{} has no rule for lost messages, but worker {} lost one from worker {}",
+              ctx_.parameters().spelling(), to, from);
       walk(parts_of(slice.count), slice.as<T>(), [&](const SparsePart& part, const T* values, const int32_t* indices) {
+        if (from == to && !with_own && part.offset < ctx_.layout().statistics_begin()) return;
         T* const at = out + part.offset;
         if (!indices) mix({{at, 1, 1}, {values, 1, 1}}, part.count, at);
         else run(quantize::Scatter<T>{{part.count, part.k}, indices, values, at, true});
