@@ -134,8 +134,10 @@ std::vector<Named> list_all_models() {
 CaseData load_case(const Settings& settings) {
   CaseData data;
   if (settings.is_quadratics) {
-    data.dataset = quadratics_dataset(quadratics_of(settings), "quadratics", settings.located.at("dataset"));
-    for (int64_t i = 0; i < settings.workers; ++i) data.partition.push_back({i});
+    const QuadraticsData functions = quadratics_of(settings);
+    data.dataset = quadratics_dataset(functions, "quadratics", settings.located.at("dataset"));
+    for (int64_t i = 0; i < settings.workers; ++i)
+      data.partition.emplace_back(functions.batches.empty() ? 1 : functions.batches[static_cast<std::size_t>(i)], i);
     return data;
   }
   const auto [name, images, has_images] = split_argument(settings.located.at("dataset"));

@@ -198,8 +198,16 @@ QuadraticsData load_quadratics(const std::string& path) {
   REQUIRE(b_dims[0] == n && b_dims[1] == d, "dataset 'b' of {} has shape {} x {} instead of {} x {}, as A has", path, b_dims[0], b_dims[1],
           n, d);
   REQUIRE(x0_dims[0] == d, "dataset 'x0' of {} has {} elements instead of {}, as A has", path, x0_dims[0], d);
-  return {
-      .workers = static_cast<int64_t>(n), .dimension = static_cast<int64_t>(d), .a = std::move(a), .b = std::move(b), .x0 = std::move(x0)};
+  QuadraticsData data{static_cast<int64_t>(n), static_cast<int64_t>(d), std::move(a), std::move(b), std::move(x0)};
+  if (H5Lexists(file, "batches", H5P_DEFAULT) <= 0) return data;
+  const Vector batches = read(file, path, "batches", 1).first;
+  REQUIRE(batches.size() == n, "dataset 'batches' of {} has {} elements instead of {}, as A has", path, batches.size(), n);
+  for (const double count : batches) {
+    REQUIRE(count >= 1 && count <= 10'000 && count == std::floor(count),
+            "dataset 'batches' of {} must hold integers from 1 to 10000, not {}", path, count);
+    data.batches.push_back(static_cast<int64_t>(count));
+  }
+  return data;
 }
 
 Vector quadratics_optimum(const QuadraticsData& data) {

@@ -22,6 +22,7 @@ struct QuadraticsData {
   std::vector<double> b;                                          ///< [n, d]
   std::vector<double> x0;                                         ///< [d], where every worker starts
   double lowest_loss = std::numeric_limits<double>::quiet_NaN();  ///< the mean of all f_i at x*; known for random quadratics
+  std::vector<int64_t> batches{};                                 ///< [n] or empty: batches in a pass over each shard, 1 by default
 };
 
 /// The parameters in `--dataset quadratics:zeta2=0.1,noise=0.1`.
@@ -35,7 +36,7 @@ const std::vector<Parameter>& quadratics_parameters();
 QuadraticsData random_quadratics(int workers, int64_t dimension, double zeta2, double r0, uint64_t seed);
 
 /// Reads the float64 datasets A [n, d, d], b [n, d] and x0 [d] from an HDF5 file. Throws if the file or a dataset is missing or malformed,
-/// or if a value is not finite.
+/// or if a value is not finite. An optional dataset, batches [n], gives the workers unequal numbers of local steps in rounds by epochs.
 QuadraticsData load_quadratics(const std::string& path);
 
 /// x*, the minimiser of the mean of all f_i, by Cholesky factorisation of sum_i A_i^T A_i, which must be positive definite.

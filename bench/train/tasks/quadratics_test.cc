@@ -308,6 +308,8 @@ TEST_F(QuadraticsFile, BadDatasets) {
   expect_rejected("A", {f64, {1, 3, 3}, data_.a}, "'b' of");
   expect_rejected("b", {f64, {3, 2}, data_.b}, "has shape 3 x 2 instead of 2 x 3");
   expect_rejected("x0", {f64, {2}, x0_}, "has 2 elements instead of 3");
+  expect_rejected("batches", {f64, {3}, {1, 2, 3}}, "has 3 elements instead of 2");
+  for (const double bad : {0.0, 1.5, 1e9}) expect_rejected("batches", {f64, {2}, {1, bad}}, "must hold integers from 1");
   for (const double bad : {std::nan(""), std::numeric_limits<double>::infinity()}) {
     Vector a = data_.a, x0 = x0_;
     a.back() = x0[1] = bad;
