@@ -210,6 +210,10 @@ lint: ## check the repository's rules and formatting
 	$(call set_up,all_but_python) format
 	python3 -m jobs.lint --formatter $(FORMATTER)
 
+.PHONY: answers
+answers: driver ## rewrite the known answers in results/answers.csv
+	$(PYTHON) -m jobs.answers --build $(BUILD)
+
 .PHONY: same-bits
 same-bits: driver ## compare ten runs with those of REVISION=HEAD, bit for bit
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
