@@ -1,0 +1,21 @@
+"""Trains PyTorch modules with skewbench's algorithms, and reads the results. See bench/python/README.md."""
+
+import importlib
+
+# Names are imported on first use: a task needs no pandas, and reading results needs no PyTorch.
+_MODULES = {"TorchTask": "torch_task", "train": "runs", "read": "runs"}
+__all__ = ["Error", *_MODULES]
+
+
+class Error(Exception):
+    """A fault in a task or a run, described in one sentence."""
+
+
+def __getattr__(name):
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(importlib.import_module(f".{_MODULES[name]}", __name__), name)
+
+
+def __dir__():
+    return __all__
