@@ -6,6 +6,7 @@
 - Frozen parameters and all other buffers stay in the module. Integer buffers are reset after each batch, because workers share them.
 """
 
+import contextlib
 import warnings
 
 import torch
@@ -21,6 +22,16 @@ def _equal(a, b):
     if a.layout != torch.strided:
         return True  # sparse buffers, such as a graph's adjacency, count as constants
     return torch.equal(a, b) or (a.shape == b.shape and torch.allclose(a, b, rtol=0, atol=0, equal_nan=True))
+
+
+@contextlib.contextmanager
+def _counting_writes_to_data():
+    """Makes `.data` share its tensor's version counter, so that `weight.data.clamp_()` shows even if it changes no value."""
+    torch.Tensor.data = property(torch.Tensor.detach, torch.Tensor.data.__set__)
+    try:
+        yield
+    finally:
+        del torch.Tensor.data  # uncovers the base class's attribute
 
 
 class _Entry:
@@ -76,11 +87,14 @@ class FlatModule:
         for owner in owners:
             if isinstance(owner, nn.RNNBase):
                 owner.flatten_parameters = lambda: None  # would move the weights into a buffer of cuDNN's
-        self._cumulative = [o for o in owners if isinstance(o, _NormBase) and o.track_running_stats and o.momentum is None]
+        cumulative = [o for o in owners if isinstance(o, _NormBase) and o.track_running_stats and o.momentum is None]
         self._parameters = [_Entry(*found) for found in self._trainable()]
         self._check_parameters()
         buffers = self._buffers()
-        probe()
+        counts = [norm.num_batches_tracked.zero_() for norm in cumulative]
+        with _counting_writes_to_data():
+            probe()
+        self._cumulative = [(norm, max(int(count), 1)) for norm, count in zip(cumulative, counts)]  # with its calls per batch
         self._check_shapes()
         known = {entry.name for entry in buffers}
         buffers += [entry for entry in self._buffers() if entry.name not in known]
@@ -124,7 +138,7 @@ class FlatModule:
     def _classify(self, buffers):
         for entry in self._parameters:
             entry.tensor.grad = None
-            if entry.is_written() or getattr(entry.owner, "max_norm", None) is not None:
+            if entry.is_written():
                 warnings.warn(f"forward() writes to parameter {entry.name}; the change lasts for one batch only")
                 entry.is_view = False
                 entry.load(entry.initial)
@@ -171,8 +185,8 @@ class FlatModule:
             entry.version = entry.tensor._version
         for entry, view in zip(self._statistics, statistics):
             entry.load(view)
-        for norm in self._cumulative:
-            norm.num_batches_tracked.fill_(steps)
+        for norm, calls in self._cumulative:
+            norm.num_batches_tracked.fill_(steps * calls)
 
     def check(self):
         """Follows a forward pass. Raises Error if it changed something that the layout has no place for."""

@@ -43,10 +43,8 @@ class TorchTask:
         Error: if an argument has the wrong type, or a dataset is empty.
     """
 
-    def __init__(
-        self, model, loss=None, train=None, test=None, labels=None, collate=None, *,
-        test_labels=None, eval_batch=128, find_unused_parameters=False,
-    ):  # fmt: skip
+    def __init__(self, model, loss=None, train=None, test=None, labels=None, collate=None, *, test_labels=None, eval_batch=128,
+                 find_unused_parameters=False):
         if not isinstance(model, nn.Module):
             raise Error(f"model= must be an nn.Module, but has the type {type(model).__name__}")
         if loss is not None and (not callable(loss) or isinstance(loss, type)):
@@ -155,6 +153,7 @@ class TaskRunner:
             arguments = []
         self._names = [a.name for a in arguments if a.kind not in (a.VAR_POSITIONAL, a.VAR_KEYWORD)]
         self._takes_any_name = any(a.kind == a.VAR_KEYWORD for a in arguments)
+        self._needs_position = any(a.name in self._names and a.default is a.empty for a in arguments)
         self._takes_one = len(arguments) == len(self._names) == 1
 
     def _seed(self, key):
@@ -186,7 +185,7 @@ class TaskRunner:
         split_column = self._task.labels if isinstance(self._task.labels, str) else None
         tensors = {name: value for name, value in batch.items() if torch.is_tensor(value) and name not in (key, split_column)}
         named = {name: value for name, value in batch.items() if name in self._names and name != key}
-        if not named and not self._takes_any_name:
+        if not named and (self._needs_position or not self._takes_any_name):
             if self._takes_one and (has_own_loss or len(tensors) != 1 or self._names == ["batch"]):
                 return model(batch)
             return model(*tensors.values(), *([batch[key]] if has_own_loss and key else []))
