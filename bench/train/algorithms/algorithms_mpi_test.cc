@@ -455,6 +455,18 @@ TEST(Algorithms, UnknownNamesSuggestTheNearest) {
   EXPECT_NE(refusal([] { find_algorithm("d_pgsd"); }).find("did you mean 'd_psgd'"), std::string::npos);
 }
 
+TEST(Algorithms, MomentumOverGossipWarnsWhereItDiverges) {
+  for (const char* name : {"decentlam", "dpa", "qg_gutm"})
+    for (const std::string graph : {"ring", "torus", "exponential", "base"}) {
+      AlgorithmEntry entry = find_algorithm(name).entry;
+      if (entry.name == "dpa" && (graph == "base" || graph == "exponential")) continue;  // rejected; stable despite the warning
+      entry.tested_on = graph;
+      Problem problem(case_of(entry, name, 16, "0/lr=0.01/momentum=0.95"), 3);
+      const Matrix x = problem.run(600, false, nullptr, "x", exchange::Communicator(MPI_COMM_SELF));
+      EXPECT_EQ(std::abs(x[0][0]) < 100, problem.settings.warning.empty()) << name << " on " << graph << " reaches " << x[0][0];
+    }
+}
+
 TEST(Algorithms, UnsupportedTopologiesAreRejected) {
   for (const auto& [algorithm, topology, workers] : {std::tuple{"relaysgd", "ring", 4},
                                                      {"relaysgd", "complete", 3},

@@ -3,6 +3,7 @@
 //   m_i = beta m_i + e_i
 //   x_i = x_i - lr m_i
 // Yuan et al., "DecentLaM: Decentralized momentum SGD for large-batch deep training", ICCV 2021, arXiv 2104.11981.
+// The momentum includes the gossip step, so it can diverge unless W is symmetric and constant.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -38,6 +39,7 @@ const Registered<DecentLam> decentlam{{.name = "decentlam",
                                        .sentence = "gossip with momentum applied after the averaging, for large batches (Yuan et al. 2021)",
                                        .runs_on = any_graph,
                                        .tested_on = "ring",
-                                       .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}}}};
+                                       .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
+                                       .eigenvalues_above = [](const Parameters&) { return -1.0; }}};
 
 }  // namespace skewbench::train

@@ -5,6 +5,7 @@
 //   x_i = sum_j w_ij ((1 - a) x_j + a y_j)             a second round of messages
 // NeurIPS 2026; Diyako754/DPA models/dpa.py. The defaults are those of test.sh there for Fashion-MNIST at alpha 0.1, which also uses
 // --momentum 0.95 --epochs 100 --lr-schedule ramp:25. Running statistics skip the moving average.
+// At small rates W needs eigenvalues above -1 / (1 + 2 beta beta2 / (2 - beta2)). The warning assumes the worst case, beta = 1.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -59,6 +60,7 @@ const Registered<Dpa> dpa{
                     {"b_start", "0.3", "(0, 1]", "initial weight of the iterate in the point where the gradient is taken"},
                     {"b_end", "0.1", "(0, 1]", "its final weight"},
                     {"b_epochs", "15", "[0, 1e9]", "epochs from b_start to b_end; the authors use 15 or 30 % of the run"}},
-     .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}}}};
+     .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
+     .eigenvalues_above = [](const Parameters& of) { return (of.number("beta2") - 2) / (of.number("beta2") + 2); }}};
 
 }  // namespace skewbench::train

@@ -5,7 +5,7 @@
 //   x_i = sum_j w_ij h_j
 // Aketi et al., "Global update tracking", NeurIPS 2023; aparna-aketi/global_update_tracking models/gut.py and gossip/distributed.py.
 // That code also divides by the previous rate, and evaluates h_i (--eval-point before_mixing). Terms whose lr' is 0 are omitted.
-// Without momentum and at a constant rate, this is d2 with the same mu.
+// Without momentum and at a constant rate, this is d2 with the same mu. Like d2, it needs a symmetric and constant W.
 #include "bench/train/algorithms/algorithm.h"
 
 namespace skewbench::train {
@@ -46,6 +46,7 @@ const Registered<QgGutm> qg_gutm{
      .tested_on = "ring",
      .parameters = {{"mu", "0.01", "[0, 1]", "weight of the tracking correction; unstable above 1 - momentum"}},
      .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
-     .before_mixing = "half_step"}};
+     .before_mixing = "half_step",
+     .eigenvalues_above = [](const Parameters& of) { return -1 / (1 + 2 * of.number("mu")); }}};
 
 }  // namespace skewbench::train
