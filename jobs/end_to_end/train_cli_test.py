@@ -191,6 +191,7 @@ class NamesAndSizes(TrainTest):
         self.assertEqual(self.run_train("--case", case.strip(), "--show-case")[:2], (0, case))
         self.assertEqual(self.run_train(*options, *"--as-published --codec none --seed=01 --momentum 9e-1 --norm group:2".split(),
                                         "--show-case")[:2], (0, case))
+        self.assertIn("/base/", self.run_train("--topology", "base:2", "--show-case")[1])
 
     def test_the_list_has_a_sentence_for_every_name(self):
         code, output, _ = self.run_train("--list")
