@@ -52,7 +52,7 @@ struct Rejection {
   std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
 };
 
-inline constexpr const char* kOwnMomentum = "its update rule is always SGD with its own heavy-ball momentum";  ///< a common reason
+inline constexpr const char* kOwnMomentum = "its update rule has momentum built in, so omit the option";  ///< a common reason
 
 /// A method from the literature that is a special case of an algorithm, or another name for it.
 struct Alias {

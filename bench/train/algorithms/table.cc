@@ -88,7 +88,8 @@ std::string reason_to_reject(const ChosenAlgorithm& algorithm, const std::string
 void any_graph(const topology::Topology&) {}
 
 void one_graph(const topology::Topology& topology) {
-  REQUIRE(topology.lanes == 1 && topology.period == 1, "it needs fixed neighbours, but they change on {}", topology.name);
+  one_lane(topology);
+  REQUIRE(topology.period == 1, "it needs fixed neighbours, but they change on {}", topology.name);
 }
 
 void complete_graph(const topology::Topology& topology) {
