@@ -20,6 +20,7 @@
 #include "bench/train/results/result_file.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
+#include "bench/train/tasks/python_task.h"
 #include "bench/train/trainer.h"
 #include "kernels/base/partial_file.h"
 #include "kernels/products/dnnl_version.h"
@@ -87,6 +88,21 @@ std::string joined_warnings(const Settings& settings, const partitions::Dataset&
   return fmt::format("{}", fmt::join(warnings, "; "));
 }
 
+/// Identifies what a run depends on besides its case string and the program.
+std::string data_digits(const CaseData& data) { return content_digits(data.dataset) + (data.python ? data.python->digits() : ""); }
+
+template <class T>
+std::shared_ptr<Task<T>> task_of(const CaseData& data) {
+  if constexpr (std::is_same_v<T, float>) return data.python;
+  else return nullptr;
+}
+
+/// Collective. Each rank calls the user's task() by itself, so their results may differ.
+void require_same_task(const Settings& settings, const exchange::Communicator& communicator, uint64_t checksum, const char* what) {
+  REQUIRE(exchange::is_same_on_all_ranks(communicator, checksum), "{} gives the ranks different {}; derive all randomness from data.seed",
+          settings.task->file, what);
+}
+
 /// Implements CaseRunner for the task's scalar type.
 template <class T>
 class TypedCaseRunner : public CaseRunner {
@@ -95,12 +111,15 @@ class TypedCaseRunner : public CaseRunner {
                   const exchange::Communicator& communicator, const CheckpointRules& rules, CaseData data)
       : settings_(settings), communicator_(communicator), data_(std::move(data)),
         cores_(harness::count_cores(communicator.handle(), settings.threads)),
-        trainer_(settings, data_.dataset, data_.partition, communicator),
-        checkpoints_(out, {settings.case_string, build_, [this] { return content_digits(data_.dataset); }}, rules, communicator) {
+        trainer_(settings, data_.dataset, data_.partition, communicator, task_of<T>(data_)),
+        checkpoints_(out, {settings.case_string, build_, [this] { return data_digits(data_); }}, rules, communicator) {
+    if (data_.python) require_same_task(settings, communicator, data_.python->initial_checksum(), "initial parameters");
     if (settings_.preflight)
       preflight_ = preflight(settings_, data_.dataset, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
       evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
+      REQUIRE(settings_.eval_gossip == 0 || ctx_.task().has_classes(), "--eval-gossip {} records an accuracy; {} has none",
+              settings_.eval_gossip, settings_.options.text("model"));
       if (settings_.eval_gossip > 0)
         ctx_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
@@ -232,13 +251,15 @@ class TypedCaseRunner : public CaseRunner {
     const auto format = [](const auto& value) { return fmt::format("{}", value); };
     RunDescription description;
     description.case_string = settings_.case_string;
-    description.config.assign(settings_.options.all().begin(), settings_.options.all().end());
+    for (const auto& option : config_of(settings_)) description.config.push_back(option);
     description.environment = harness::describe_environment(cores_, command_line);
     description.environment.emplace_back("onednn", dnnl_support::onednn_version());
     description.environment.emplace_back("instruction_set", dnnl_support::instruction_set());
     description.environment.emplace_back("device", describe_device(trainer_.queue()));
     description.environment.emplace_back("exchange", exchange_.transport().name());
     description.environment.emplace_back("build", build_);
+    if (data_.python) description.environment.emplace_back("python", data_.python->python_version());
+    if (data_.python) description.environment.emplace_back("pytorch", data_.python->pytorch_version());
     if (settings_.threads > 1) description.environment.emplace_back("threads", fmt::format("{}", settings_.threads));
     if (settings_.preflight) description.environment.emplace_back("preflight", preflight_);
     if (!past_.history.empty()) description.environment.emplace_back("continued", past_.history);
@@ -255,7 +276,7 @@ class TypedCaseRunner : public CaseRunner {
       for (int lane = 0; lane < topology.lanes; ++lane)
         for (const topology::Edge& edge : topology.graph(phase, lane).edges())
           description.edges.push_back({phase, lane, edge.from, edge.to});
-    if (ctx_.task().has_classes())
+    if (ctx_.task().has_classes() || data_.dataset.classes > 1)
       description.class_histogram = partitions::class_histogram(data_.partition, data_.dataset.train.labels, data_.dataset.classes);
     for (const auto& share : data_.partition) description.samples.push_back(std::ssize(share));
     description.evaluated_workers = evaluator_->evaluated_workers();
@@ -429,11 +450,13 @@ std::unique_ptr<CaseRunner> start_case(const Settings& settings, const std::stri
   const auto set_up = [&](auto scalar) {
     using T = decltype(scalar);
     CaseData data;
+    const int local_rank = settings.task ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() : 0;
     exchange::agree(communicator, [&] {
       exchange::Placement(settings.workers, communicator.size(), communicator.rank());
       if (communicator.rank() == 0) require_startable(ResultPaths(out));
-      data = load_case(settings);
+      data = load_case(settings, local_rank);
     });
+    if (data.python) require_same_task(settings, communicator, std::hash<std::string>()(data_digits(data)), "modules or data");
     return std::make_unique<TypedCaseRunner<T>>(settings, out, command_line, communicator, rules, std::move(data));
   };
   const auto start = [&](auto scalar) -> std::unique_ptr<CaseRunner> {

@@ -49,9 +49,10 @@ Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int
     : ctx_(ctx), dataset_(dataset), models_(ctx.state(), models), evaluated_(workers_to_evaluate(ctx.workers(), workers, ctx.hyper().seed)),
       mean_(ctx.exchange().transport(), ctx.exchange().placement(), uncounted_, ctx.layout().size()) {
   const int64_t count = std::min(samples, dataset.test.count);
-  subset_.resize(static_cast<std::size_t>(count));  // a task without classes takes the first samples
+  subset_.resize(static_cast<std::size_t>(count));  // a task without labels takes the first samples
   std::iota(subset_.begin(), subset_.end(), int64_t{0});
-  if (ctx.task().has_classes()) subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
+  if (ctx.task().has_classes() || dataset.classes > 1)
+    subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
   for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
@@ -67,7 +68,7 @@ std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool ful
   const double start = MPI_Wtime();
   const exchange::Exchange& training = ctx_.exchange();
   const bool on_device = ctx_.memory().on_device();
-  StateTable state(ctx_.first(), ctx_.last(), on_device ? ctx_.memory() : Memory());
+  StateTable state(ctx_.first(), ctx_.last(), ctx_.memory());
   exchange::Exchange separate(exchange::make_transport(training.communicator(), state.memory(), on_device ? "staged" : "mpi"),
                               training.placement(), training.topology(), uncounted_, state);
   gossip::Gossip<T> averaging(separate, ctx_.exchanged(), {}, ctx_.layout().size());
@@ -101,8 +102,8 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
-  const auto share = [&](int64_t correct, double count) {
-    return ctx_.task().has_classes() ? static_cast<double>(correct) / count : std::numeric_limits<double>::quiet_NaN();
+  const auto share = [&](double correct, double count) {
+    return ctx_.task().has_classes() ? correct / count : std::numeric_limits<double>::quiet_NaN();
   };
   const std::vector<Evaluation> evaluations = evaluate_workers(x, samples, full);
   for (std::size_t k = 0; k < evaluations.size(); ++k) {

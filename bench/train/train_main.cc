@@ -11,6 +11,7 @@
 #include "bench/train/case_runner.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
+#include "bench/train/tasks/python_process.h"
 
 namespace skewbench::train {
 namespace {
@@ -47,6 +48,12 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   return *settings;
 }
 
+/// Prints the sentence of an error, below the traceback if it has one.
+void print_error(const std::string& prefix, std::string_view text) {
+  const std::size_t end = text.rfind(kEndOfTraceback);
+  fmt::print(stderr, "{}{}: {}\n", text.substr(0, end == text.npos ? 0 : end), prefix, text.substr(end + 1));
+}
+
 int run(int argc, char** argv) {
   CommandLine line;
   try {  // All ranks have the same command line, so only rank 0 prints.
@@ -76,10 +83,11 @@ int run(int argc, char** argv) {
   } catch (const AgreedError& error) {
     // The launcher terminates the other ranks when the first one fails. They need not report their position.
     std::signal(SIGTERM, SIG_IGN);
-    if (communicator.rank() == 0) fmt::print(stderr, "train: {}\n", error.what());
+    if (communicator.rank() == 0) print_error("train", error.what());
     return 1;
   } catch (const std::exception& error) {
-    fmt::print(stderr, "train: rank {}: {}\n", communicator.rank(), error.what());
+    session.watchdog().await_turn_to_fail();
+    print_error(fmt::format("train: rank {}", communicator.rank()), error.what());
     std::fflush(stderr);
     MPI_Abort(MPI_COMM_WORLD, 1);  // the other ranks may be waiting for this one
     return 1;

@@ -36,6 +36,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       state_(placement_.first(), placement_.last(),
              queue_   ? Memory(*queue_)
              : arena_ ? Memory(*arena_)
+             : task   ? task->memory()
                       : Memory()),
       steps_(state_.declare_global("steps", ScalarType::i64, 1, Location::host)),
       exchange_(exchange::make_transport(communicator, state_.memory(), settings.options.text("exchange")), placement_, settings.topology,
@@ -47,6 +48,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
+    task_->use_memory(state_.memory());
     task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
                                        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));

@@ -13,7 +13,7 @@ template <class T>
 class Trainer {
  public:
   /// Collective. If one rank fails, all ranks throw. The settings, dataset and communicator must outlive the trainer. `task` overrides the
-  /// task in the settings, for tests and for runs that share a task.
+  /// task in the settings, for --task, tests and runs that share a task. A task that owns its memory() must outlive the trainer too.
   Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
 

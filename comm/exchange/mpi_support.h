@@ -30,6 +30,8 @@ class MpiSession {
   MpiSession(const MpiSession&) = delete;
   MpiSession& operator=(const MpiSession&) = delete;
 
+  const Watchdog& watchdog() const { return watchdog_; }
+
  private:
   Watchdog watchdog_;
 };

@@ -27,17 +27,34 @@ ProgressBeacon::ProgressBeacon(bool is_single_host) : socket_(socket(AF_INET, SO
 
 ProgressBeacon::~ProgressBeacon() { close(socket_); }
 
-void ProgressBeacon::send() const {
+void ProgressBeacon::send() const { broadcast(kNobody); }
+
+void ProgressBeacon::send_failure(int rank) const {
+  note_failure(rank);
+  broadcast(rank);
+}
+
+void ProgressBeacon::note_failure(int rank) const {
+  for (int lowest = lowest_failed_; rank < lowest;)
+    if (lowest_failed_.compare_exchange_weak(lowest, rank)) break;
+}
+
+void ProgressBeacon::broadcast(int failed) const {
   for (const Address& peer : peers)
     for (const uint32_t host : peer.hosts) {
       const sockaddr_in to{AF_INET, peer.port, {host}, {}};
-      if (host != 0) sendto(socket_, &peer.token, sizeof peer.token, 0, reinterpret_cast<const sockaddr*>(&to), sizeof to);
+      const uint64_t datagram[] = {peer.token, static_cast<uint64_t>(failed)};
+      if (host != 0) sendto(socket_, datagram, sizeof datagram, 0, reinterpret_cast<const sockaddr*>(&to), sizeof to);
     }
 }
 
 bool ProgressBeacon::receive() const {
   bool has_report = false;
-  for (uint64_t token = 0; recv(socket_, &token, sizeof token, 0) >= 0;) has_report |= token == address_.token;
+  for (uint64_t datagram[] = {0, kNobody}; recv(socket_, datagram, sizeof datagram, 0) >= 0;) {
+    if (datagram[0] != address_.token) continue;
+    has_report = true;
+    note_failure(static_cast<int>(datagram[1]));
+  }
   return has_report;
 }
 

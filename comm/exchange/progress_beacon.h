@@ -5,6 +5,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <vector>
 
@@ -29,9 +30,18 @@ class ProgressBeacon {
   void send() const;     ///< reports progress to all peers, without blocking
   bool receive() const;  ///< true if a peer has reported progress since the last call
 
+  void send_failure(int rank) const;  ///< announces that this rank is about to print an error and end the run
+  bool has_failure() const { return lowest_failed_ != kNobody; }
+  int lowest_failed() const { return lowest_failed_; }  ///< among the announcements sent, or seen by receive()
+
   std::vector<Address> peers;
 
  private:
+  static constexpr int kNobody = INT32_MAX;
+  void broadcast(int failed) const;
+  void note_failure(int rank) const;
+
+  mutable std::atomic<int> lowest_failed_{kNobody};
   const int socket_;
   Address address_;
 };

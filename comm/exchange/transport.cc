@@ -39,7 +39,7 @@ std::unique_ptr<Transport> make_staged(const Communicator& communicator, Memory 
 }
 
 std::unique_ptr<Transport> make_shared_memory(const Communicator& communicator, Memory memory) {
-  if (!memory.arena()) return make_mpi(communicator, memory);  // a single rank has no arena
+  if (!memory.arena() || communicator.size() == 1) return make_mpi(communicator, memory);
   return make_shared_transport(communicator, memory, Communicator(communicator.handle(), Ranks::of_this_host));
 }
 

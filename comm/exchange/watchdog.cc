@@ -136,8 +136,9 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
     Snapshot snapshot = sample(/*always_query=*/got_sigterm, last);  // new waits are queried only on SIGTERM
     if (!snapshot.is_stuck_since(last)) seconds = 0;
     else if (!got_sigterm) seconds += interval;
-    if (got_sigterm) end(snapshot, seconds, 128 + SIGTERM);
     since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
+    if (got_sigterm && is_connected_ && beacon_->has_failure()) _exit(1);  // the cause has been printed
+    if (got_sigterm) end(snapshot, seconds, 128 + SIGTERM);
     since_sent += interval;
     const bool is_stuck_on_device = device_waits % 2 == 1 && device_waits == device::HostWait::count;
     // A rank that is blocked outside MPI, on a dead file server for example, uses no processor time.
@@ -166,6 +167,17 @@ Watchdog::Watchdog(double patience) : patience_(patience) {
 void Watchdog::connect(std::unique_ptr<ProgressBeacon> beacon) {
   beacon_ = std::move(beacon);
   is_connected_ = true;
+}
+
+void Watchdog::await_turn_to_fail() const {
+  if (!is_connected_) return;
+  beacon_->receive();
+  if (!beacon_->has_failure()) {
+    beacon_->send_failure(rank);
+    std::this_thread::sleep_for(std::chrono::milliseconds(200));  // announcements may cross
+    beacon_->receive();
+  }
+  if (beacon_->lowest_failed() != rank) std::this_thread::sleep_for(std::chrono::seconds(30));
 }
 
 Watchdog::~Watchdog() {

@@ -89,6 +89,10 @@ class Watchdog {
   /// Connects this watchdog to those of the other ranks. Call it once.
   void connect(std::unique_ptr<ProgressBeacon> beacon);
 
+  /// Call it before printing a local error and aborting. If several ranks fail, it returns on one, and holds the others until that one has
+  /// ended the run. No rank then reports its state on SIGTERM.
+  void await_turn_to_fail() const;
+
   std::atomic<int> rank{-1};  ///< -1 until MPI is initialised
 
  private:

@@ -171,6 +171,7 @@ NOT_OF_DRIVER := kernels/cuda_on_cpu/% bench/train/speed/% %_main.cc %_cases.h %
   bench/train/algorithms/formula% $(foreach path,$(FILES),$(if $(findstring test,$(path)),$(path)))
 DRIVER_SOURCES := bench/train/train_main.cc $(filter %.cc %.cu %.h, \
   $(filter kernels/% comm/% partitions/% bench/train/% bench/harness/environment.%,$(filter-out $(NOT_OF_DRIVER),$(FILES))))
+DRIVER_SOURCES += $(filter-out $(NOT_OF_DRIVER) %/runs.py,$(filter bench/python/skewbench/%.py,$(FILES)))
 $(BUILD)/obj/driver_sources.o: $(DRIVER_SOURCES)
 	mkdir -p $(@D)
 	{ echo 'extern const char driver_sources[]; const char driver_sources[] ='; sha256sum $^ | sed 's/.*/"&\\n"/'; echo ';'; } | \

@@ -1,6 +1,7 @@
 // Fallback for device.h in programs that are linked without CUDA.
 #include "kernels/base/error.h"
 #include "kernels/device/device.h"
+#include "kernels/device/ipc.h"
 
 namespace skewbench::device {
 
@@ -13,6 +14,7 @@ Properties properties() { fail_without_cuda(); }
 int count() { fail_without_cuda(); }
 void* allocate(int64_t) { fail_without_cuda(); }
 void release(void*) noexcept {}
+IpcAddress export_memory(const void*) { fail_without_cuda(); }
 void* allocate_pinned(int64_t) { fail_without_cuda(); }
 void release_pinned(void*) noexcept {}
 void copy_to_device(void*, const void*, int64_t, Stream) { fail_without_cuda(); }

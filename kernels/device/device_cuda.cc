@@ -1,12 +1,35 @@
 #include "kernels/device/device.h"
 
+#include <bit>
 #include <cstring>
+#include <map>
+#include <mutex>
+#include <optional>
 
 #include "kernels/base/error.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/host_wait.h"
+#include "kernels/device/ipc.h"
 
 namespace skewbench::device {
+namespace {
+
+/// The live allocations by address. CUDA IPC exports only whole ones.
+struct Allocations {
+  struct Entry {
+    int64_t bytes;
+    std::optional<cudaIpcMemHandle_t> exported;
+  };
+  std::mutex mutex;
+  std::map<const void*, Entry, std::greater<>> entries;
+};
+
+Allocations& allocations() {
+  static auto* const all = new Allocations;  // never destroyed, because static objects release memory too
+  return *all;
+}
+
+}  // namespace
 
 void cuda_failed(const char* call, cudaError_t error, const char* file, int line) {
   (void)cudaGetLastError();  // clear a non-sticky error so that the next check does not see it
@@ -80,10 +103,29 @@ void* allocate(int64_t bytes) {
          error_context().empty() ? "" : ", ", error_context());
   }
   if (error != cudaSuccess) cuda_failed("cudaMalloc", error, __FILE__, __LINE__);
+  const std::lock_guard lock(allocations().mutex);
+  allocations().entries[pointer] = {bytes, std::nullopt};
   return pointer;
 }
 
-void release(void* pointer) noexcept { (void)cudaFree(pointer); }
+void release(void* pointer) noexcept {
+  std::unique_lock lock(allocations().mutex);
+  const auto entry = allocations().entries.extract(pointer);
+  lock.unlock();
+  if (!entry || !entry.mapped().exported) (void)cudaFree(pointer);
+}
+
+IpcAddress export_memory(const void* pointer) {
+  const std::lock_guard lock(allocations().mutex);
+  const auto at = allocations().entries.lower_bound(pointer);
+  const int64_t offset = at == allocations().entries.end() ? -1 : static_cast<const char*>(pointer) - static_cast<const char*>(at->first);
+  REQUIRE(offset >= 0 && offset < at->second.bytes, "address {} is not in device memory", pointer);
+  if (cudaIpcMemHandle_t handle; !at->second.exported) {
+    CUDA_CALL(cudaIpcGetMemHandle(&handle, const_cast<void*>(at->first)));
+    at->second.exported = handle;
+  }
+  return {std::bit_cast<decltype(IpcAddress::handle)>(*at->second.exported), offset};
+}
 
 void* allocate_pinned(int64_t bytes) {
   REQUIRE(bytes >= 0, "{} bytes of page-locked memory cannot be allocated", bytes);

@@ -3,6 +3,7 @@
 
 #include <numeric>
 
+#include "kernels/device/ipc.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 
@@ -64,6 +65,22 @@ TEST(MemoryCuda, CopiesAndZerosAreInOrder) {
   auto want = values;
   want[15] = want[16] = 0;
   EXPECT_EQ(download(b, memory), want);
+}
+
+TEST(MemoryCuda, AnExportNamesTheAllocationAndKeepsIt) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  const Memory memory(queue);
+  Buffer<int32_t> a(memory, 20), b(memory, 20);
+  const int32_t* const inside = a.data() + 19;
+  EXPECT_EQ(device::export_memory(inside).offset, 76);
+  EXPECT_EQ(device::export_memory(inside).handle, device::export_memory(a.data()).handle);
+  EXPECT_NE(device::export_memory(inside).handle, device::export_memory(b.data()).handle);
+  EXPECT_THROW(device::export_memory(inside + 1), Error);
+  a = Buffer<int32_t>();
+  int32_t value = 1;
+  memory.download(&value, inside, sizeof value);
+  EXPECT_EQ(value, 0);
 }
 
 // Two versions that write their own number. The second rejects odd values, for which its workspace would be impossibly large.

@@ -193,6 +193,7 @@ const Registered<Scadles> scadles{
                     {"delta", "0", "[0, 1]", "error up to which gradients are sparsified; 0: never; published: 0.3"},
                     {"share", "0.1", "(0, 1]", "fraction of each tensor's coordinates that a sparse step sends"},
                     {"form", "paper", "paper | code", "definition of that error; code also adds error feedback"}},
-     .has_own_weights = true}};
+     .has_own_weights = true,
+     .shares_samples = "sharers"}};
 
 }  // namespace skewbench::train

@@ -65,7 +65,7 @@ class TravellingModels {
 
   double accuracy(int worker, const T* model, const Batch& batch) {
     const Evaluation result = ctx_.evaluate(worker, model, batch);
-    return (ctx_.task().has_classes() ? static_cast<double>(result.correct) : -result.loss_sum) / static_cast<double>(batch.count);
+    return (ctx_.task().has_classes() ? result.correct : -result.loss_sum) / static_cast<double>(batch.count);
   }
 
   Context<T>& ctx_;

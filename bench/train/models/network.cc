@@ -380,8 +380,9 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const 
 
 template <class T>
 auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels) -> Evaluation {
-  Evaluation total;
-  std::vector<Evaluation> sums(replicas_.size() + 1);
+  using Sums = softmax_cross_entropy::Evaluation;
+  Sums total;
+  std::vector<Sums> sums(replicas_.size() + 1);
   set_parameters(parameters, all());
   in_parts(
       n, architecture_.couples_evaluated_samples() ? kCoupledEvaluation : architecture_.micro_batch,
@@ -390,15 +391,15 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         network.allocate(count);
         const LabelledImages<T> part = network.stage({n, images, labels, nullptr}, first, count);
         const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
-        Evaluation* const result = transfers_ ? result_.data() : &sums[static_cast<std::size_t>(thread)];
+        Sums* const result = transfers_ ? result_.data() : &sums[static_cast<std::size_t>(thread)];
         backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
         if (transfers_) transfers_->add_later(result, total.loss_sum, &total);
       },
       [&](int64_t, int64_t) {
-        for (Evaluation& part : sums) total += std::exchange(part, {});
+        for (Sums& part : sums) total += std::exchange(part, {});
       });
   settle();
-  return total;
+  return {total.loss_sum, static_cast<double>(total.correct), static_cast<double>(total.correct_top5)};
 }
 
 template <class T>

@@ -139,8 +139,8 @@ class BasicNetwork : public Task<T> {
 
   Architecture architecture_;
   Backend backend_;
-  std::unique_ptr<DeviceTransfers<T>> transfers_;  // null on the host
-  Buffer<Evaluation> result_{memory(), 1};         // output of the last loss or evaluation kernel
+  std::unique_ptr<DeviceTransfers<T>> transfers_;                  // null on the host
+  Buffer<softmax_cross_entropy::Evaluation> result_{memory(), 1};  // output of the last loss or evaluation kernel
   Buffer<T> mean_, scale_;
   std::vector<Node> nodes_;
   std::vector<Buffer<T>> activations_;

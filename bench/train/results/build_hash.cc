@@ -8,6 +8,7 @@
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
+#include "bench/train/settings/task_name.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {
@@ -20,10 +21,11 @@ std::string build_hash(const std::string& algorithm, const std::string& model, c
   for (const Model& other : model_table()) left_out.insert("bench/train/models/" + other.file);
   for (const Model& own : model_table())  // several models may share a file
     if (own.name == model) left_out.erase("bench/train/models/" + own.file);
+  const bool is_python = parse_task_name(model).has_value();
   std::istringstream lines(sources);
   std::string counted;
   for (std::string hash, path; lines >> hash >> path;)
-    if (!left_out.contains(path)) counted += hash + path;
+    if (!left_out.contains(path) && (is_python || !path.ends_with(".py"))) counted += hash + path;
   return fmt::format("{:016x}", fingerprint(std::as_bytes(std::span(counted))));
 }
 

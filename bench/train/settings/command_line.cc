@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include <filesystem>
 #include <iostream>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -15,10 +16,16 @@
 namespace skewbench::train {
 namespace {
 
+/// A case stores this option as its model.
+const Option kTask = {"task", "",
+                      "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset defaults to own. With "
+                      "--case, it says where the file is. See bench/python/README.md.",
+                      kCommon};
+
 const OptionGroup kExecution = {
     "Execution (not part of the case)",
     {{"data", "", "Folder with the dataset and the files that options refer to."},
-     {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it."},
+     {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with --task."},
      {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},
      {"preflight", "false", "Check that all ranks have the same program and data and that the disk has room, then time the exchange."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
@@ -42,6 +49,8 @@ const OptionGroup kQueries = {
 
 std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
   groups.insert(groups.begin(), case_options().begin(), case_options().end());
+  std::vector<Option>& first = groups.front().options;
+  first.insert(std::ranges::find(first, "model", &Option::name) + 1, kTask);
   return groups;
 }
 
@@ -75,6 +84,16 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
     REQUIRE(given.emplace(option.name, value).second, "--{} is given twice: {}, {}", option.name, given[option.name], value);
   }
   return given;
+}
+
+/// Points the task of a --case to a file in another folder.
+void locate_task(const TaskName& given, Options& options) {
+  std::optional<TaskName> task = parse_task_name(options.text("model"));
+  REQUIRE(
+      task && std::filesystem::path(given.file).filename() == task->file && (given.arguments.empty() || given.arguments == task->arguments),
+      "--task {} does not match the model of --case, {}", given.text(), options.text("model"));
+  task->file = given.file;
+  options.set("model", task->text());
 }
 
 std::string help_text(bool all) {
@@ -127,7 +146,7 @@ std::string config_text(const Settings& settings) {
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
-  for (const auto& [name, value] : settings.options.all()) text += fmt::format("{}\t{}\n", name, value);
+  for (const auto& [name, value] : config_of(settings)) text += fmt::format("{}\t{}\n", name, value);
   return text;
 }
 
@@ -158,6 +177,15 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   std::map<std::string, std::string> given = read_arguments(words);
   CommandLine line;
   if (given.contains("case")) line.options = from_case_string(given["case"]);
+  if (given.contains("task")) {
+    const std::optional<TaskName> task = parse_task_name(given["task"]);
+    REQUIRE(task, "--task must be FILE.py[:KEY=VALUE,...], not '{}'", given["task"]);
+    REQUIRE(!given.contains("model"), "--model {} does not apply to --task {}, which defines its own", given["model"], task->file);
+    if (given.contains("case")) locate_task(*task, line.options);
+    else given["model"] = given["task"];
+  }
+  if (given.contains("model") && parse_task_name(given["model"]))
+    for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);
   for (const auto& [name, value] : given) {
     if (std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
     if (!line.options.all().contains(name)) continue;

@@ -1,5 +1,6 @@
 #include "bench/train/settings/options.h"
 
+#include "bench/train/settings/task_name.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "partitions/value_name.h"
@@ -91,7 +92,8 @@ void Options::set(const std::string& name, const std::string& value) {
     for (const auto& option : values_) known.push_back(option.first);
     fail_unknown("option", name, known);
   }
-  at->second = partitions::one_spelling(value);
+  const auto task = name == "model" ? parse_task_name(value) : std::nullopt;
+  at->second = task ? task->text() : partitions::one_spelling(value);
 }
 
 }  // namespace skewbench::train

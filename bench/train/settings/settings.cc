@@ -139,7 +139,43 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
   }
 }
 
+/// Rejects the options that a PyTorch task decides by itself, and names its file by content. Returns the task with the file's path.
+TaskName read_task(TaskName task, Options& options, const std::string& data, bool is_only_named) {
+  const Options standard;
+  const std::string dataset = split_argument(options.text("dataset")).name;
+  const auto require = [&](bool is_valid, const char* name, const char* reason) {
+    REQUIRE(is_valid, "--{} {} does not apply to --task {}, {}", name, options.text(name), task.file, reason);
+  };
+  const auto is_default = [&](const char* name) { return options.text(name) == standard.text(name); };
+  require(options.text("norm") == kOwn, "norm", "which defines its own layers");
+  require(is_default("init"), "init", "which initialises its own parameters");
+  require(is_default("kernels"), "kernels", "which uses PyTorch's kernels");
+  require(options.text("running-stats") != "frozen", "running-stats", "whose module decides how it normalises");
+  require(is_default("pixels") || dataset != kOwn, "pixels", "which has no --dataset");
+  require(dataset != "quadratics" && dataset != "pca" && dataset != "collaboration", "dataset", "which can only be given images");
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  const char* const sharing = algorithm.entry.shares_samples;
+  require(!algorithm.entry.sends_samples && !(sharing && algorithm.parameters.number(sharing) > 0), "algorithm",
+          "whose samples and activations cannot be sent");
+  const partitions::NamedValue file = partitions::name_by_content("file:" + task.file + task.digits, data, is_only_named);
+  options.set("model", std::filesystem::path(split_argument(file.name).argument).filename().string() + task.arguments);
+  if (!file.located.empty()) task.file = split_argument(file.located).argument;
+  return task;
+}
+
 }  // namespace
+
+std::map<std::string, std::string> config_of(const Settings& settings) {
+  std::map<std::string, std::string> config = settings.options.all();
+  if (settings.task) config["task"] = settings.options.text("model");
+  return config;
+}
+
+std::string option_that_needs_images(const Settings& settings) {
+  const std::string& skew = settings.options.text("skew");
+  if (settings.augmentation.any()) return "--augment " + settings.options.text("augment");
+  return split_argument(skew).name == "similar" || partitions::FeatureSkew(skew, settings.workers, 0).any() ? "--skew " + skew : "";
+}
 
 Settings check_options(Options options, const std::string& data, bool is_only_named) {
   // quadratics and pca are both dataset and model. Either option is enough if the other has its default.
@@ -147,7 +183,10 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   for (const auto& [one, other] : {std::pair{"dataset", "model"}, std::pair{"model", "dataset"}})
     for (const char* both : {"quadratics", "pca"})
       if (split_argument(options.text(one)).name == both && options.text(other) == standard.text(other)) options.set(other, both);
-  check_named("model", options.text("model"), list_all_models());
+  std::optional<TaskName> task = parse_task_name(options.text("model"));
+  REQUIRE(task || options.text("dataset") != kOwn, "--dataset {} requires --task", kOwn);
+  if (task) task = read_task(*task, options, data, is_only_named);
+  else check_named("model", options.text("model"), list_all_models());
   const bool is_quadratics = options.text("model") == "quadratics", is_pca = options.text("model") == "pca",
              has_images = !is_quadratics && !is_pca;
   const auto [dataset, parameters, has_parameters] = split_argument(options.text("dataset"));
@@ -193,6 +232,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
                     .case_string = to_case_string(options),
                     .data = data,
                     .located = located,
+                    .task = task,
                     .is_quadratics = is_quadratics,
                     .has_images = has_images,
                     .workers = workers,
@@ -208,7 +248,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   REQUIRE(options.text("weights") == standard.text("weights") || !algorithm.entry.has_own_weights,
           "--weights {}: {} does not use the topology's mixing weights", options.text("weights"), algorithm.entry.name);
-  settings.norm = parse_norm_option(options.text("norm"), settings.groups);
+  if (!task) settings.norm = parse_norm_option(options.text("norm"), settings.groups);
   check_named("dataset", options.text("dataset"), list_all_datasets());
   partitions::check_partition_spec(options.text("skew"));
   one_of(options, "device", {"host", "cuda"});
@@ -227,6 +267,10 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(has_images || !settings.augmentation.any(), "--augment {} changes images; {} has none", options.text("augment"),
           options.text("model"));
   REQUIRE(has_images || options.text("skew") == "iid", "--skew {} splits images; {} has none", options.text("skew"), options.text("model"));
+  if (options.text("dataset") == kOwn) {
+    const std::string option = option_that_needs_images(settings);
+    REQUIRE(option.empty(), "{} needs the suite's images, but --task {} has no --dataset", option, task->file);
+  }
 
   settings.hyper.lr = options.number("lr");
   settings.hyper.momentum = options.number("momentum");

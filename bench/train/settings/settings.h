@@ -8,6 +8,7 @@
 #include "bench/train/models/architecture.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
+#include "bench/train/settings/task_name.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/queue.h"
 
@@ -19,6 +20,7 @@ struct Settings {
   std::string data;                            ///< the folder of --data, or empty
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
   std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, with file paths
+  std::optional<TaskName> task{};              ///< --task, with the path of its file
   bool is_quadratics = false, has_images = true;
   std::string norm = "group";
   int64_t groups = 2;
@@ -49,5 +51,11 @@ struct Settings {
 /// options are looked up in the folder `data` and hashed; only an edge list is also parsed. With `is_only_named`, a file whose hash is
 /// already given may be missing. Such settings identify a case but cannot be run.
 Settings check_options(Options options, const std::string& data = "", bool is_only_named = false);
+
+/// Returns the `config` group of a result: every option, and `task` if there is one.
+std::map<std::string, std::string> config_of(const Settings& settings);
+
+/// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
+std::string option_that_needs_images(const Settings& settings);
 
 }  // namespace skewbench::train

@@ -9,6 +9,7 @@
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/collaboration.h"
 #include "bench/train/tasks/pca.h"
+#include "bench/train/tasks/python_task.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
@@ -55,24 +56,6 @@ std::vector<float> mean_image(const partitions::Dataset& dataset) {
   return mean;
 }
 
-/// The transform that --pixels names. The standard one is (byte - mean) / std per channel of the training set.
-InputTransform input_transform(const std::string& pixels, const partitions::Dataset& dataset) {
-  const auto per_channel = [&](float value) { return std::vector<float>(dataset.channel_mean.size(), value); };
-  if (pixels == "-1..1") return {per_channel(127.5f), per_channel(1 / 127.5f)};
-  if (pixels == "0..1") return {per_channel(0), per_channel(1 / 255.0f)};
-  if (pixels == "0..255-mean") return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
-  InputTransform transform;
-  for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
-    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
-            dataset.channel_mean[c],
-            std::ranges::max(dataset.channel_std) > 0 ? fmt::format("remove it with numpy.delete(images, {}, axis=3)", c)
-                                                      : "all training images are blank, so write them again with values from 0 to 255");
-    transform.mean.push_back(static_cast<float>(dataset.channel_mean[c]));
-    transform.scale.push_back(static_cast<float>(1 / dataset.channel_std[c]));
-  }
-  return transform;
-}
-
 /// Wraps a host task for vectors on a device, by copying them to the host and back. `--device cuda --kernels ref` uses it to verify the
 /// device's updates and messages bit for bit against a host run.
 class CopyThroughTask : public Task<float> {
@@ -109,6 +92,23 @@ class CopyThroughTask : public Task<float> {
 
 }  // namespace
 
+InputTransform input_transform(const std::string& pixels, const partitions::Dataset& dataset) {
+  const auto per_channel = [&](float value) { return std::vector<float>(dataset.channel_mean.size(), value); };
+  if (pixels == "-1..1") return {per_channel(127.5f), per_channel(1 / 127.5f)};
+  if (pixels == "0..1") return {per_channel(0), per_channel(1 / 255.0f)};
+  if (pixels == "0..255-mean") return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
+  InputTransform transform;
+  for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
+    REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
+            dataset.channel_mean[c],
+            std::ranges::max(dataset.channel_std) > 0 ? fmt::format("remove it with numpy.delete(images, {}, axis=3)", c)
+                                                      : "all training images are blank, so write them again with values from 0 to 255");
+    transform.mean.push_back(static_cast<float>(dataset.channel_mean[c]));
+    transform.scale.push_back(static_cast<float>(1 / dataset.channel_std[c]));
+  }
+  return transform;
+}
+
 std::vector<Named> list_all_datasets() {
   std::vector<Named> table = partitions::list_datasets();
   const auto add = [&](const char* name, std::string sentence, const std::vector<Parameter>& parameters) {
@@ -119,6 +119,7 @@ std::vector<Named> list_all_datasets() {
   table.push_back(
       {"collaboration:NAME",
        "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per image; for mlp or logistic"});
+  add(kOwn, "the data that the file of --task brings; the default with --task", {});
   add("quadratics", kQuadraticsSentence, quadratics_parameters());
   add("pca", kPcaSentence, pca_parameters());
   return table;
@@ -131,7 +132,7 @@ std::vector<Named> list_all_models() {
   return table;
 }
 
-CaseData load_case(const Settings& settings) {
+CaseData load_case(const Settings& settings, int local_rank) {
   CaseData data;
   if (settings.is_quadratics) {
     const QuadraticsData functions = quadratics_of(settings);
@@ -142,9 +143,11 @@ CaseData load_case(const Settings& settings) {
   }
   const auto [name, images, has_images] = split_argument(settings.located.at("dataset"));
   const bool is_collaboration = name == "collaboration";
-  data.dataset = settings.has_images ? partitions::load_dataset(is_collaboration ? images : settings.located.at("dataset"), settings.data,
-                                                                settings.hyper.seed)
-                                     : pca_dataset(parameters_of(settings), settings.hyper.seed);
+  if (settings.task) data.python = std::make_shared<PythonTask>(settings, local_rank);
+  data.dataset = data.python           ? data.python->take_dataset()
+                 : settings.has_images ? partitions::load_dataset(is_collaboration ? images : settings.located.at("dataset"), settings.data,
+                                                                  settings.hyper.seed)
+                                       : pca_dataset(parameters_of(settings), settings.hyper.seed);
   if (settings.holdout > 0) partitions::hold_out(data.dataset, settings.holdout, settings.hyper.seed);
   data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels, data.dataset.classes,
                                               settings.workers, settings.hyper.seed, settings.options.text("dataset"), &data.dataset);

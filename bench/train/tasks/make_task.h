@@ -12,6 +12,8 @@
 
 namespace skewbench::train {
 
+class PythonTask;
+struct InputTransform;
 struct Settings;
 
 std::vector<Named> list_all_datasets();  ///< those of partitions/, quadratics and pca
@@ -21,8 +23,12 @@ std::vector<Named> list_all_models();    ///< the networks, quadratics and pca
 struct CaseData {
   partitions::Dataset dataset;
   partitions::Partition partition;
+  std::shared_ptr<PythonTask> python{};  ///< the task of --task, which has supplied the dataset
 };
-CaseData load_case(const Settings& settings);
+CaseData load_case(const Settings& settings, int local_rank = 0);  ///< the rank on this host selects the GPU of --task
+
+/// Returns the transform that --pixels names. The standard one is (byte - mean) / std per channel of the training set.
+InputTransform input_transform(const std::string& pixels, const partitions::Dataset& dataset);
 
 /// Returns a CRC-32 of all samples and labels as 8 hex digits. It skips file-backed samples, whose hash is in the case string.
 std::string content_digits(const partitions::Dataset& dataset);

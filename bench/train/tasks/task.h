@@ -30,7 +30,10 @@ struct Batch {
   augment::Problem change{};                 ///< image geometry for `changes`
 };
 
-using Evaluation = softmax_cross_entropy::Evaluation;  ///< without classes, only the loss is meaningful
+/// Sums over samples. Without classes, only the loss is meaningful. A sequence counts by the fraction of its tokens that are correct.
+struct Evaluation {
+  double loss_sum = 0, correct = 0, correct_top5 = 0;
+};
 
 template <class T>
 class Task {
@@ -46,6 +49,8 @@ class Task {
 
   /// Returns the memory of parameters and gradients. Samples are always on the host.
   virtual Memory memory() const { return {}; }
+  /// Tells a task that was created before its trainer where the vectors are.
+  virtual void use_memory(Memory) {}
 
   /// Returns whether the task augments images on the device. Otherwise the feed does it.
   virtual bool changes_images() const { return false; }

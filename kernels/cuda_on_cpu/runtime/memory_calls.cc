@@ -1,4 +1,6 @@
 // Allocation of device and page-locked memory.
+#include <cstring>
+
 #include "kernels/cuda_on_cpu/runtime/calls.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
@@ -24,6 +26,15 @@ cudaError_t cudaFree(void* pointer) {
   if (pointer == nullptr) return finish(cudaSuccess);
   synchronise_all();
   return finish(release_device(reinterpret_cast<uint64_t>(pointer)) ? cudaSuccess : cudaErrorInvalidValue);
+}
+
+// The handle identifies the memory, but no other process can open it.
+cudaError_t cudaIpcGetMemHandle(cudaIpcMemHandle_t* handle, void* pointer) {
+  ENTER_CALL();
+  if (handle == nullptr || pointer == nullptr) return finish(cudaErrorInvalidValue);
+  *handle = {};
+  std::memcpy(handle->reserved, &pointer, sizeof pointer);
+  return finish(cudaSuccess);
 }
 
 cudaError_t cudaMemGetInfo(std::size_t* free_bytes, std::size_t* total) {

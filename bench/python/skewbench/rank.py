@@ -1,0 +1,96 @@
+"""The rank beside this process: its messages and its memory. See bench/python/protocol.md."""
+
+import ctypes
+import functools
+import mmap
+import os
+import threading
+
+from . import Error
+
+_DLPACK_DEVICES = {"cpu": 1, "cuda": 2}
+_DLPACK_TYPES = {"int32": (0, 32), "int64": (0, 64), "uint8": (1, 8), "float32": (2, 32)}  # code and bits
+_CAPSULE_NAME = b"dltensor"  # must outlive the capsules
+_LAZY_PEER_ACCESS = 1  # the only flag of cuIpcOpenMemHandle
+
+
+class Connection:
+    """Receives lines from the rank, and sends it messages that end with a zero byte."""
+
+    def __init__(self, socket):
+        self._socket, self._lines = socket, socket.makefile("r", encoding="utf-8")
+        self._process = os.getpid()
+        self.lock = threading.RLock()
+
+    def send(self, *words):
+        """Sends words, separated by blanks."""
+        self._socket.sendall(" ".join(map(str, words)).replace("\0", "").encode(errors="replace") + b"\0")
+
+    def receive(self):
+        """Returns the words of the next line. Raises SystemExit when the rank has finished."""
+        line = self._lines.readline()
+        if not line:
+            raise SystemExit
+        return line.split()
+
+    def ask(self, *words):
+        """Returns the rank's answer to a question. Raises Error in a forked process."""
+        if os.getpid() != self._process:
+            raise Error("data.train and data.test cannot be read in a child process, so use num_workers=0")
+        with self.lock:
+            self.send(*words)
+            return self.receive()
+
+
+class _ManagedTensor(ctypes.Structure):
+    """DLManagedTensor of dlpack.h, flattened, followed by its one dimension."""
+
+    _fields_ = [
+        ("data", ctypes.c_void_p), ("device_type", ctypes.c_int32), ("device_id", ctypes.c_int32), ("ndim", ctypes.c_int32),
+        ("code", ctypes.c_uint8), ("bits", ctypes.c_uint8), ("lanes", ctypes.c_uint16), ("shape", ctypes.c_void_p),
+        ("strides", ctypes.c_void_p), ("byte_offset", ctypes.c_uint64), ("manager", ctypes.c_void_p), ("deleter", ctypes.c_void_p),
+        ("count", ctypes.c_int64),
+    ]  # fmt: skip
+
+
+class _IpcHandle(ctypes.Structure):
+    _fields_ = [("bytes", ctypes.c_uint8 * 64)]
+
+
+def _keep_forever(value):
+    """PyTorch may still refer to mapped memory while the interpreter shuts down."""
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(value))
+    return value
+
+
+@functools.cache
+def _map_file(path):
+    with open(path, "r+b") as file:
+        return ctypes.addressof(_keep_forever(ctypes.c_char.from_buffer(mmap.mmap(file.fileno(), 0))))
+
+
+@functools.cache
+def open_ipc_handle(handle, library="libcuda.so.1"):
+    """Maps a CUDA allocation, given in hex, into the current context and returns its address. Not verified on a GPU."""
+    pointer, by_value = ctypes.c_uint64(), _IpcHandle.from_buffer_copy(bytes.fromhex(handle))
+    code = ctypes.CDLL(library).cuIpcOpenMemHandle_v2(ctypes.byref(pointer), by_value, _LAZY_PEER_ACCESS)
+    if code != 0:
+        raise Error(f"the rank's device memory cannot be mapped: cuIpcOpenMemHandle returned error {code}")
+    return pointer.value
+
+
+@functools.cache
+def tensor_at(address, count, dtype="float32"):
+    """Returns a flat tensor that shares the rank's memory at `host:FILE:OFFSET` or `cuda:HANDLE:OFFSET`. Both go through DLPack."""
+    import torch.utils.dlpack
+
+    kind, where, offset = address.split(":")
+    if kind == "cuda":
+        start, device = open_ipc_handle(where), (_DLPACK_DEVICES["cuda"], torch.cuda.current_device())
+    else:
+        start, device = _map_file(where), (_DLPACK_DEVICES["cpu"], 0)
+    managed = _keep_forever(_ManagedTensor(start + int(offset), *device, 1, *_DLPACK_TYPES[dtype], lanes=1, count=count))
+    managed.shape = ctypes.addressof(managed) + _ManagedTensor.count.offset
+    signature = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p)
+    capsule = signature(("PyCapsule_New", ctypes.pythonapi))(ctypes.addressof(managed), _CAPSULE_NAME, None)
+    return torch.utils.dlpack.from_dlpack(capsule)

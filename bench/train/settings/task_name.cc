@@ -1,0 +1,47 @@
+#include "bench/train/settings/task_name.h"
+
+#include <algorithm>
+#include <charconv>
+#include <map>
+
+#include "bench/train/settings/case_string.h"
+#include "kernels/base/error.h"
+#include "partitions/value_name.h"
+
+namespace skewbench::train {
+namespace {
+
+/// Normalises a number but keeps its type, because Python distinguishes 1.0 from 1.
+std::string spell_task_value(const std::string& value) {
+  double number = 0;
+  const char* const end = value.data() + value.size();
+  if (std::from_chars(value.data(), end, number).ptr != end) {
+    std::string escaped;
+    for (const char c : value) escaped += c == '/' ? "%2F" : std::string(1, c);
+    return escaped;
+  }
+  const auto is_float = [](const std::string& text) { return text.find_first_of(".eE") != text.npos; };
+  const std::string spelled = partitions::one_spelling(value);
+  return is_float(value) && !is_float(spelled) ? spelled + ".0" : spelled;
+}
+
+}  // namespace
+
+std::optional<TaskName> parse_task_name(const std::string& model) {
+  const std::size_t suffix = std::min((model + ":").find(".py:"), model.find(".py@"));
+  if (suffix == model.npos) return std::nullopt;
+  const std::size_t end = suffix + 3, colon = model.find(':', end);
+  TaskName name{model.substr(0, end), model.substr(end, colon - end), ""};
+  if (colon == model.npos) return name;
+  std::map<std::string, std::string> values;
+  for (const std::string& argument : split_at(',', model.substr(colon + 1))) {
+    const std::size_t equals = argument.find('=');
+    REQUIRE(equals != argument.npos && equals > 0, "--task {}: '{}' does not have the form KEY=VALUE", model, argument);
+    const std::string key = argument.substr(0, equals);
+    REQUIRE(values.emplace(key, spell_task_value(argument.substr(equals + 1))).second, "--task {} has {}= twice", model, key);
+  }
+  for (const auto& [key, value] : values) name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);
+  return name;
+}
+
+}  // namespace skewbench::train

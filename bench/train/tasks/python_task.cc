@@ -1,0 +1,189 @@
+#include "bench/train/tasks/python_task.h"
+
+#include <fmt/ranges.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include <cstring>
+#include <iterator>
+#include <numeric>
+
+#include "bench/train/models/network.h"
+#include "bench/train/settings/settings.h"
+#include "bench/train/tasks/make_task.h"
+#include "kernels/device/ipc.h"
+
+namespace skewbench::train {
+namespace {
+
+/// PyTorch cannot use an emulated device. It then computes on the host, on copies of the vectors.
+bool has_real_gpu(const Settings& settings) {
+  if (!settings.on_device) return false;
+  const std::string reason = device::why_unusable();
+  REQUIRE(reason.empty(), "--device cuda: {}", reason);
+  return !device::properties().is_on_cpu;
+}
+
+TensorKind tensor_kind_named(const std::string& name) {
+  using Kind = TensorKind;
+  for (const Kind kind : {Kind::weight, Kind::bias, Kind::norm_scale, Kind::norm_shift, Kind::running_statistic})
+    if (name == to_string(kind)) return kind;
+  fail("Python describes a tensor of the unknown kind '{}'", name);
+}
+
+/// Unlike operator>>, this reads nan and inf.
+double next_number(std::istream& words) {
+  std::string word;
+  words >> word;
+  return std::strtod(word.c_str(), nullptr);
+}
+
+uint64_t checksum_of(const void* data, int64_t bytes) {
+  return crc32_z(0, static_cast<const Bytef*>(data), static_cast<std::size_t>(bytes));
+}
+
+}  // namespace
+
+PythonTask::PythonTask(const Settings& settings, int local_rank)
+    : settings_(settings), is_on_gpu_(has_real_gpu(settings)), arena_(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE)),
+      python_(settings.task->file, {settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
+  std::istringstream reply = call(fmt::format("load {} {} {}", settings.hyper.seed, settings.threads,
+                                              is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu"));
+  reply >> python_version_ >> pytorch_version_ >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
+  reply = call("tensors");
+  const std::string table = reply.str();
+  digits_ += fmt::format("{:08x}", checksum_of(table.data(), std::ssize(table)));
+  std::vector<int64_t> offsets;
+  std::string name, kind;
+  for (int64_t rows = 0, columns = 0; reply >> name >> kind >> rows >> columns;)
+    offsets.push_back(layout_.tensor(layout_.add(name, tensor_kind_named(kind), rows, columns)).offset);
+  call(fmt::format("place {} {}", layout_.size(), fmt::join(offsets, " ")));
+}
+
+partitions::Dataset PythonTask::take_dataset() {
+  const std::string &file = settings_.task->file, &name = settings_.options.text("dataset");
+  REQUIRE(images_ || name == kOwn, "--dataset {} has no effect, because {} uses neither data.train nor data.test", name, file);
+  partitions::Dataset dataset;
+  if (takes_images_) {
+    dataset = *std::exchange(images_, std::nullopt);
+  } else {
+    const std::string option = option_that_needs_images(settings_);
+    REQUIRE(option.empty(), "{} needs the suite's images, but {} does not pass on data.train and data.test unchanged", option, file);
+    if (images_) digits_ += content_digits(*images_);
+    dataset.name = dataset.source = file;
+    dataset.shape = {partitions::SampleType::u8, {1, 1, sizeof(int64_t)}};
+    for (partitions::Split* split : {&dataset.train, &dataset.test}) {
+      const bool is_test = split == &dataset.test;
+      std::istringstream labels = call(is_test ? "labels test" : "labels train");
+      split->labels.assign(std::istream_iterator<int32_t>(labels), {});
+      split->count = std::ssize(split->labels);
+      REQUIRE(split->count > 0, "the {} set of {} is empty", is_test ? "test" : "training", file);
+      dataset.classes = std::max(dataset.classes, std::ranges::max(split->labels) + 1);
+      std::vector<int64_t> indices(split->labels.size());
+      std::iota(indices.begin(), indices.end(), is_test ? dataset.train.count : 0);  // distinct, as --holdout evaluates training samples
+      const auto bytes = std::as_bytes(std::span(indices));
+      split->samples.assign(bytes.begin(), bytes.end());
+    }
+    const std::string& skew = settings_.options.text("skew");
+    const bool reads_labels = skew.starts_with("dirichlet") || skew.starts_with("label") || skew.starts_with("classes");
+    REQUIRE(!reads_labels || std::ranges::max(dataset.train.labels) > 0,
+            "--skew {} splits by label, but all training samples of {} have the same; pass labels= to TorchTask", skew, file);
+  }
+  sample_bytes_ = dataset.shape.bytes();
+  return dataset;
+}
+
+void PythonTask::initial_parameters(uint64_t, float* parameters) const {
+  Buffer<float> shared(Memory(arena_), layout_.size());
+  call("initial " + address_of(shared.data()));
+  std::copy_n(shared.data(), layout_.size(), parameters);
+  initial_checksum_ = checksum_of(parameters, vector_bytes());
+}
+
+double PythonTask::loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) {
+  REQUIRE(!batch.weights, "{} cannot weight its samples", settings_.task->file);
+  const std::string out = address_of(gradient);
+  std::istringstream reply =
+      call(fmt::format("gradient {} {} {} {} {}", share_parameters(parameters), share_samples(batch, 0, batch.count),
+                       out.empty() ? address_of(staged_gradient_.at_least(layout_.size())) : out, batch.worker, batch.before));
+  if (out.empty()) memory_.upload(gradient, staged_gradient_.data(), vector_bytes());
+  return next_number(reply);
+}
+
+Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
+  const std::string x = share_parameters(parameters);
+  Evaluation sums;
+  for (int64_t first = 0; first < samples.count; first += evaluation_batch_) {
+    std::istringstream reply =
+        call(fmt::format("evaluate {} {}", x, share_samples(samples, first, std::min(evaluation_batch_, samples.count - first))));
+    for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5}) *sum += next_number(reply);
+  }
+  return sums;
+}
+
+/// Sends a request and returns the words of its reply. Until then, Python may ask questions about --dataset.
+std::istringstream PythonTask::call(const std::string& request) const {
+  memory_.wait();  // streams of two processes are not ordered, so each side drains its own before the other's turn
+  python_.send(request);
+  while (true) {
+    std::istringstream words(python_.receive(between_layers));
+    std::string kind;
+    words >> kind;
+    if (kind == "done") return words;
+    if (kind == "error") throw Error(words.str().substr(kind.size() + 1));
+    python_.send(answer(kind, words));
+  }
+}
+
+std::string PythonTask::answer(const std::string& question, std::istream& words) const {
+  const partitions::Dataset& dataset = images();
+  if (question == "shape") return fmt::format("{} {}", dataset.classes, fmt::join(dataset.shape.dims, " "));
+  if (question == "pixels") {
+    const InputTransform transform = input_transform(settings_.options.text("pixels"), dataset);
+    return fmt::format("{:.9g} {:.9g}", fmt::join(transform.mean, " "), fmt::join(transform.scale, " "));
+  }
+  std::string part;
+  int64_t index = -1;
+  words >> part >> index;
+  const partitions::Split& split = part == "test" ? dataset.test : dataset.train;
+  if (question == "targets") return fmt::format("{}", fmt::join(split.labels, " "));
+  REQUIRE(question == "image" && index >= 0 && index < split.count, "Python asks for '{} {} {}', which does not exist", question, part,
+          index);
+  const partitions::SampleShape shape = part == "test" ? dataset.shape : dataset.train_shape();
+  std::copy_n(split.sample(index, shape), shape.bytes(), image_.at_least(shape.bytes()));
+  return fmt::format("{} {}", address_of(image_.data()), fmt::join(shape.dims, " "));
+}
+
+partitions::Dataset& PythonTask::images() const {
+  const std::string& name = settings_.located.at("dataset");
+  REQUIRE(name != kOwn, "{} uses the suite's data, so it needs a dataset such as --dataset fashion_mnist", settings_.task->file);
+  if (!images_) images_ = partitions::load_dataset(name, settings_.data, settings_.hyper.seed);
+  return *images_;
+}
+
+/// Returns the word by which Python maps this memory, or an empty string if it cannot.
+std::string PythonTask::address_of(const void* data) const {
+  for (const Arena* arena : {&arena_, memory_.arena()})
+    if (arena && arena->holds(data)) return fmt::format("host:/proc/{}/fd/{}:{}", getpid(), arena->file(), arena->offset_of(data));
+  if (!is_on_gpu_) return "";
+  const device::IpcAddress address = device::export_memory(data);
+  return fmt::format("cuda:{:02x}:{}", fmt::join(address.handle, ""), address.offset);
+}
+
+/// Copies only from an emulated device and from another rank's arena, where SkewScout reads a visiting model.
+std::string PythonTask::share_parameters(const float* parameters) {
+  if (std::string address = address_of(parameters); !address.empty()) return address;
+  memory_.download(staged_parameters_.at_least(layout_.size()), parameters, vector_bytes());
+  return address_of(staged_parameters_.data());
+}
+
+/// Returns the count, and the addresses of the samples and their labels.
+std::string PythonTask::share_samples(const Batch& batch, int64_t first, int64_t count) {
+  const int64_t label_bytes = count * int64_t{sizeof(int32_t)}, labels_at = round_up(count * sample_bytes_, kAlignment);
+  std::byte* const shared = batch_.at_least(labels_at + label_bytes);
+  std::copy_n(batch.samples + first * sample_bytes_, count * sample_bytes_, shared);
+  std::memcpy(shared + labels_at, batch.labels + first, static_cast<std::size_t>(label_bytes));
+  return fmt::format("{} {} {}", count, address_of(shared), address_of(shared + labels_at));
+}
+
+}  // namespace skewbench::train

@@ -1,0 +1,65 @@
+// The task of --task: a PyTorch module in a Python process, which maps this rank's vectors. See bench/python/protocol.md.
+#pragma once
+
+#include <optional>
+#include <sstream>
+
+#include "bench/train/tasks/python_process.h"
+#include "bench/train/tasks/task.h"
+#include "kernels/device/arena.h"
+#include "partitions/dataset.h"
+
+namespace skewbench::train {
+
+struct Settings;
+
+class PythonTask : public Task<float> {
+ public:
+  /// Starts Python, which calls the user's task(). `local_rank` selects the GPU. The settings must outlive the task. Like every other
+  /// method, this throws with the user's traceback if Python fails.
+  PythonTask(const Settings& settings, int local_rank);
+
+  /// Returns --dataset if the task passes it on unchanged, and otherwise a dataset whose samples are indices into the task's own. Throws
+  /// for options that do not apply to it.
+  partitions::Dataset take_dataset();
+
+  const std::string& python_version() const { return python_version_; }
+  const std::string& pytorch_version() const { return pytorch_version_; }
+  const std::string& digits() const { return digits_; }            ///< checksums of the layout and of what Python holds outside the vector
+  uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
+
+  const Layout& layout() const override { return layout_; }
+  double flops_per_sample() const override { return 0; }
+  bool has_classes() const override { return has_accuracy_; }
+  Memory memory() const override { return memory_; }
+  void use_memory(Memory memory) override { memory_ = memory; }
+  void initial_parameters(uint64_t seed, float* parameters) const override;
+  double loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) override;
+  Evaluation evaluate(const float* parameters, const Batch& samples) override;
+
+ private:
+  std::istringstream call(const std::string& request) const;
+  std::string answer(const std::string& question, std::istream& words) const;
+  partitions::Dataset& images() const;
+
+  int64_t vector_bytes() const { return layout_.size() * int64_t{sizeof(float)}; }
+  std::string address_of(const void* data) const;
+  std::string share_parameters(const float* parameters);
+  std::string share_samples(const Batch& batch, int64_t first, int64_t count);
+
+  const Settings& settings_;
+  const bool is_on_gpu_;
+  mutable Arena arena_;  // also holds the rank's vectors, unless they are on a device or in the transport's arena
+  Memory memory_{arena_};
+  Buffer<float> staged_parameters_{memory_}, staged_gradient_{memory_};  // empty until a vector cannot be mapped
+  mutable Buffer<std::byte> batch_{memory_}, image_{memory_};
+  mutable std::optional<partitions::Dataset> images_;  // --dataset, loaded when Python asks for it
+  mutable PythonProcess python_;
+  Layout layout_;
+  std::string python_version_, pytorch_version_, digits_;
+  mutable uint64_t initial_checksum_ = 0;
+  bool has_accuracy_ = false, takes_images_ = false;
+  int64_t evaluation_batch_ = 1, sample_bytes_ = 0;
+};
+
+}  // namespace skewbench::train
