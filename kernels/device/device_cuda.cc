@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "kernels/base/error.h"
+#include "kernels/device/counters.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/host_wait.h"
 #include "kernels/device/ipc.h"
@@ -26,6 +27,22 @@ struct Allocations {
 
 Allocations& allocations() {
   static auto* const all = new Allocations;  // never destroyed, because static objects release memory too
+  return *all;
+}
+
+struct StreamCounters {
+  std::mutex mutex;
+  std::map<Stream, Array<unsigned>> of;
+
+  void add(Stream stream) {
+    Array<unsigned> zeros(kCounters);
+    fill_bytes(zeros.data(), 0, zeros.bytes(), stream);
+    of[stream] = std::move(zeros);
+  }
+};
+
+StreamCounters& stream_counters() {
+  static auto* const all = new StreamCounters;  // never destroyed, like the allocations
   return *all;
 }
 
@@ -156,8 +173,25 @@ void wait(Stream stream) {
   CUDA_CALL(cudaStreamSynchronize(stream));
 }
 
-OwnedStream::OwnedStream() { CUDA_CALL(cudaStreamCreateWithFlags(&stream_, cudaStreamNonBlocking)); }
-OwnedStream::~OwnedStream() { (void)cudaStreamDestroy(stream_); }
+OwnedStream::OwnedStream() {
+  CUDA_CALL(cudaStreamCreateWithFlags(&stream_, cudaStreamNonBlocking));
+  const std::lock_guard lock(stream_counters().mutex);
+  stream_counters().add(stream_);
+}
+OwnedStream::~OwnedStream() {
+  const std::lock_guard lock(stream_counters().mutex);
+  stream_counters().of.erase(stream_);
+  (void)cudaStreamDestroy(stream_);
+}
+
+unsigned* counters(Stream stream) {
+  StreamCounters& all = stream_counters();
+  const std::lock_guard lock(all.mutex);
+  if (!stream && !all.of.contains(stream)) all.add(stream);
+  const auto found = all.of.find(stream);
+  REQUIRE(found != all.of.end(), "stream {} is neither an OwnedStream nor the default stream", static_cast<void*>(stream));
+  return found->second.data();
+}
 
 Event::Event() { CUDA_CALL(cudaEventCreate(&event_)); }
 Event::~Event() { (void)cudaEventDestroy(event_); }
