@@ -106,6 +106,14 @@ def append(path, line):
         os.replace(file.name, path)
 
 
+def save(path, shown):
+    """Adds a line for each finished result_table.Case that has a result file and is not yet in the CSV. Raises sweep_file.SweepError."""
+    present = cases(path)
+    for case in shown:
+        if case.finished and case.name not in present and not isinstance(case.run, LineRun):
+            append(path, line_of(case.run))
+
+
 @functools.lru_cache(maxsize=None)
 def _renames():
     return list(sweep_file.read_toml(RENAMED).items()) if RENAMED.exists() else []
@@ -207,4 +215,5 @@ def notes(shown):
     """Returns a note on the origin of the cases that come from campaign lines, if there are any."""
     runs = {case.name: case.run for case in shown if isinstance(case.run, LineRun)}.values()
     revisions = ", ".join(sorted({run.environment.get("git_revision", "unknown")[:7] for run in runs}))
-    return [f"runs from results/campaign/runs.csv: {len(runs)}, of revision {revisions}"] if runs else []
+    files = ", ".join(sorted({sweep_file.relative(run.path) for run in runs}))
+    return [f"runs from {files}: {len(runs)}, of revision {revisions}"] if runs else []

@@ -41,6 +41,13 @@ class LinesTest(ExampleRuns):
         for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
             self.assertAlmostEqual(claims.number_of(case.run, metric), claims.number_of(run, metric), msg=metric)
 
+    def test_saving_adds_each_run_once(self):
+        files = [self.write(ACCURACY, {"skew": skew}) for skew in ("iid", "label:100")]
+        for chosen in (files[:1], files):
+            campaign_lines.save(self.path, sweep_cases.load_runs(chosen, "").cases)
+        self.assertEqual(len(campaign_lines.read(self.path)), 2)
+        self.assertEqual([case.numbers("worst") for case in sweep_cases.load_runs([self.path], "").cases], [20, 20])
+
     def test_a_repeat_may_differ_in_time_but_not_in_one_bit(self):
         line, run = campaign_lines.line_of(self.run_of()), self.run_of(seconds_per_row=77)
         self.assertTrue(campaign_lines.same_digits(line, campaign_lines.line_of(run)))

@@ -60,11 +60,12 @@ def load_folder(folder, train=None):
 
 
 def load_runs(paths, folder, train=None):
-    """Loads result files and folders as one Sweep whose report goes to `folder`. Duplicate cases are labelled by file."""
+    """Loads result files, folders and CSVs of lines as one Sweep whose report goes to `folder`. Duplicate cases are labelled by file."""
     if absent := [str(path) for path in paths if not Path(path).exists()]:
         raise sweep_file.SweepError(f"there is no file or folder {', '.join(absent)}")
-    parts = [load_folder(path, train) for path in paths]
-    found = {case.run.path.resolve(): case for part in parts for case in part.cases}
+    parts = [Sweep("", path, list(campaign_lines.cases(path).values())) if path.suffix == ".csv" else load_folder(path, train)
+             for path in map(Path, paths)]
+    found = {(case.run.path.resolve(), case.name): case for part in parts for case in part.cases}
     alike = {}
     for case in found.values():
         alike.setdefault(case.name, []).append(case)

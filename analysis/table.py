@@ -23,7 +23,11 @@ def main(arguments=None):
     what = add_arguments(parser)
     what.add_argument("--table", metavar="NAME", help="compare with a published table: " + ", ".join(published.table_names()))
     parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
+    parser.add_argument("--brief", action="store_true", help="print only the final accuracy, bytes and loss")
+    parser.add_argument("--save", metavar="FILE.csv", help="add one line per finished run to a file that --runs reads")
     options = parser.parse_args(arguments)
+    if options.table and (options.brief or options.save):
+        parser.error("--brief and --save need --sweep or --runs")
     render = layout.as_markdown if options.markdown else layout.as_text
     try:
         if options.table:
@@ -33,8 +37,13 @@ def main(arguments=None):
             sweep = load(options)
             lines = [heading_text(sweep), "", ""]
             view = result_table.Grid(sweep.cases, options.metric, options.clock)
-            blocks = sweep_blocks(sweep, view, options.target, options.last, wide=options.markdown)
-    except sweep_file.SweepError as error:
+            if options.brief and sweep.cases and not view.without_classes():
+                blocks = [brief_block(sweep, view, options.last), _loss_block(view, view.rows)]
+            else:
+                blocks = sweep_blocks(sweep, view, options.target, options.last, wide=options.markdown)
+            if options.save:
+                campaign_lines.save(options.save, sweep.cases)
+    except (sweep_file.SweepError, OSError) as error:
         print(f"table: {error}", file=sys.stderr)
         return 1
     print("\n".join(lines) + "\n\n".join(render(block) for block in blocks))
@@ -51,7 +60,7 @@ def add_arguments(parser):
     parser.add_argument("--clock", choices=result_table.CLOCKS, help="clock for times [virtual if a case configures it, else measured]")
     what = parser.add_mutually_exclusive_group(required=True)
     what.add_argument("--sweep", metavar="FILE.toml", help="the cases of a sweep, missing ones included")
-    what.add_argument("--runs", metavar="PATH", nargs="+", help="result files or folders")
+    what.add_argument("--runs", metavar="PATH", nargs="+", help="result files, folders, or CSVs of table --save")
     return what
 
 
