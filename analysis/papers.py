@@ -4,7 +4,7 @@ import math
 import re
 import signal
 
-from analysis import gpu_model, layout, published, sweep_cases, sweep_file
+from analysis import gpu_model, layout, published, result_table, sweep_cases, sweep_file
 
 GPU = "A100"
 COSTS = published.ROOT / "analysis" / "training_costs.toml"
@@ -39,6 +39,8 @@ def work(cases, costs):
     """Returns the total (training samples, operations, core-seconds), NaN if unknown. Evaluating a sample costs a third of training."""
     samples, operations, seconds = 0.0, 0.0, 0.0
     for case in cases:
+        if "task" in case:
+            case = case | dict.fromkeys(("dataset", "model"), result_table.task_name(case["task"]))
         if case["dataset"] not in costs["datasets"]:  # quadratics
             return math.nan, math.nan, math.nan
         train, test, side = costs["datasets"][case["dataset"]]

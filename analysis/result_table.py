@@ -241,10 +241,17 @@ def number(text):
     return value if math.isfinite(value) else None
 
 
+def task_name(text):
+    """Returns a PyTorch task with its arguments, but without the folder that a sweep states and the digits that a result has."""
+    return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)
+
+
 def same(left, right):
-    """Compares two option values, numerically if possible (0.10 equals 0.1). Either may be None."""
+    """Compares two option values, numerically if possible (0.10 equals 0.1), and tasks by task_name(). Either may be None."""
     if left is None or right is None or left == right:
         return left == right
+    if ".py" in left and not ("@" in left and "@" in right):
+        return task_name(left) == task_name(right)
     left = number(left)
     return left is not None and left == number(right)
 

@@ -306,6 +306,8 @@ class SweepFile:
         for options in merged:
             if str(options.get("skew")).startswith("split:"):
                 options["skew"] = _split_file(options, home)
+            if str(options.get("task")).startswith("bench/python/examples/") and Path.cwd() != ROOT:  # as for an installed suite
+                options["task"] = f"{ROOT}/{options['task']}"
         for options, stated, answer in zip(merged, launches, show_configs(self.train, [arguments(options) for options in merged])):
             if isinstance(answer, SweepError):
                 raise SweepError(f"{answer} (in {' '.join(arguments(options))})")

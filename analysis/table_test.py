@@ -252,3 +252,5 @@ class NumbersTest(unittest.TestCase):
         self.assertFalse(result_table.same("nan", "0"))
         self.assertFalse(result_table.same(None, "0"))
         self.assertFalse(result_table.same("ring", "chain"))
+        for other, is_same in (("folder/a.py:n=1", True), ("folder/a.py", False), ("folder/ba.py:n=1", False), ("a.py@5678:n=1", False)):
+            self.assertEqual(result_table.same("a.py@1234:n=1", other), is_same, other)
