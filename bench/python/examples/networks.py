@@ -1,6 +1,6 @@
 """LeNet-5, ResNet-20 and VGG-11 in PyTorch, as twins of the networks in bench/train/models/.
 
-    jobs/train --task bench/python/examples/networks.py:model=resnet20,norm=group --out resnet20.h5
+    jobs/train --task bench/python/examples/networks.py:model=resnet20,norm=group --dataset fashion_mnist --out resnet20.h5
 
 The twins have the same flat vector as the suite's networks, element for element, but PyTorch's default initial values. They are written
 by hand so that networks_test.py checks the wiring as well as the kernels.
@@ -15,7 +15,8 @@ NORMS = {"none": nn.Identity, "group": lambda channels: nn.GroupNorm(2, channels
 
 
 def conv_norm(inputs, outputs, size, norm, stride=1, pad=0):
-    return nn.Sequential(nn.Conv2d(inputs, outputs, size, stride, pad, bias=norm == "none"), NORMS[norm](outputs))
+    conv = nn.Conv2d(inputs, outputs, size, stride, pad, bias=norm == "none")
+    return nn.Sequential(conv.to(memory_format=torch.channels_last), NORMS[norm](outputs))
 
 
 class FlattenPixels(nn.Module):
@@ -72,5 +73,5 @@ def task(data, model="resnet20", norm="group"):
     for name, value, known in (("model", model, MODELS), ("norm", norm, NORMS)):
         if value not in known:
             raise skewbench.Error(f"{name} must be one of {', '.join(known)}, not {value}")
-    net = MODELS[model](len(data.train[0][0]), data.classes, norm).to(memory_format=torch.channels_last)
+    net = MODELS[model](data.shape[0], data.classes, norm)
     return skewbench.TorchTask(model=net, loss=nn.functional.cross_entropy, train=data.train, test=data.test)
