@@ -16,7 +16,7 @@ from examples import networks
 from jobs import launch
 
 TWIN = Path(__file__).with_name("networks_fixture.py")
-SEEDS = range(1, 7)
+SEEDS = range(1, 11)
 FIGURES = ("train_loss", "loss", "consensus_distance")
 BOUNDS = {"gradient": 2e-5, "movement": 5e-5, **dict.fromkeys(FIGURES, 5e-6)}
 
