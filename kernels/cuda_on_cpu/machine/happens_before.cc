@@ -98,18 +98,18 @@ void BetweenBlocks::fence(uint32_t block, uint32_t thread, HappensBefore& order)
 void BetweenBlocks::atomic(uint32_t block, uint32_t thread, const HappensBefore& order, uint64_t place, bool reads, bool writes) {
   const std::lock_guard lock(mutex_);
   BlockState& mine = blocks_[block];
-  if (const auto released = released_.lower_bound({place, 0}); reads && released != released_.end() && released->first == place) {
-    mine.last_acquired = {place, thread};
-    mine.acquired.try_emplace(mine.last_acquired, order.now());
-  }
-  if (!writes) return;
   bool releases = false;
   for (Fence& fence : mine.fences) {  // this thread's fence, and those before a barrier it has passed
-    if (!order.is_ordered(fence.last.own, fence.thread, thread)) continue;
+    if (!writes || !order.is_ordered(fence.last.own, fence.thread, thread)) continue;
     fence.released = fence.last;
     releases = true;
   }
   if (releases) released_.emplace(place, block);
+  // The block's own release counts too. With several OS threads, the first block to get here may be the last to update the value.
+  if (const auto released = released_.lower_bound({place, 0}); reads && released != released_.end() && released->first == place) {
+    mine.last_acquired = {place, thread};
+    mine.acquired.try_emplace(mine.last_acquired, order.now());
+  }
 }
 
 bool BetweenBlocks::acquired_from(uint32_t from, const Acquirer& to) const {

@@ -59,6 +59,11 @@ Conflict add(Cells cells, uint64_t offset, const Inspected& what, Accessor by, c
   return cells.add(offset, what.bytes, by);
 }
 
+/// Whether the access is ld.global.nc, which nvcc emits for __ldg() and for const __restrict__ pointers.
+bool uses_read_only_cache(const Inspected& what) {
+  return what.place != nullptr && std::strstr(what.place->instruction, ".nc.") != nullptr;
+}
+
 void inspect_local(const Inspected& what) {
   for (const LocalArray& array : what.me.locals)
     if (what.address >= array.begin && what.address + what.bytes <= array.begin + array.bytes) return;
@@ -98,12 +103,17 @@ void inspect_global(const Inspected& what) {
   Conflict conflict;
   {
     const CellLock lock(what.address, launch.is_shared);
-    conflict = add(global_cells(), what.address - device_base, what, accessor(what, &launch.between_blocks, launch.number, block),
-                   locate(what.me, Space::global, what.address));
+    const auto add_with = [&](const BetweenBlocks* others) {
+      return add(global_cells(), what.address - device_base, what, accessor(what, others, launch.number, block),
+                 locate(what.me, Space::global, what.address));
+    };
+    conflict = add_with(nullptr);
+    if (conflict.exists && !uses_read_only_cache(what)) conflict = add_with(&launch.between_blocks);
   }
   if (conflict.exists)
     fail_access(what, cudaErrorLaunchFailure,
-                fmt::format("race: {} is not synchronised with {}", describe_global(what), describe_other(what, conflict)));
+                fmt::format("race: {} is not synchronised with {}{}", describe_global(what), describe_other(what, conflict),
+                            uses_read_only_cache(what) ? "; fences do not order a load through the read-only cache" : ""));
 }
 
 void check_shared_bounds(const Inspected& what) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "kernels/cuda_on_cpu/machine/findings.h"
+#include "kernels/cuda_on_cpu/machine/happens_before.h"
 
 namespace skewbench::cuda_on_cpu {
 
@@ -76,6 +77,18 @@ class BugCases : public ::testing::TestWithParam<BugCase> {
 
   cudaError_t error_ = cudaSuccess;
 };
+
+// With several OS threads, blocks may update a counter in another order than the one in which the detector saw them.
+TEST(BetweenBlocks, TheBlockSeenFirstMayBeTheLast) {
+  BetweenBlocks between;
+  HappensBefore orders[2];
+  for (const uint32_t block : {0u, 1u}) {
+    orders[block].start(32);
+    between.fence(block, 0, orders[block]);
+    between.atomic(block, 0, orders[block], /*place=*/256, /*reads=*/true, /*writes=*/true);
+  }
+  EXPECT_TRUE(between.has_acquired(1, {0, 0, orders[0]}));
+}
 
 TEST_P(BugCases, AreCaught) { expect_caught(GetParam()); }
 TEST_P(BugCases, TwinsPass) { expect_passed(GetParam()); }

@@ -96,6 +96,12 @@ BUG(last_block_reads_sums, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 byt
   if (is_last_block(data)) data[128 + threadIdx.x] = data[64 + threadIdx.x];
 }
 
+BUG(last_block_reads_through_the_read_only_cache, 3, 32, cudaErrorLaunchFailure, "race: a read of 4 bytes", "the read-only cache") {
+  if (threadIdx.x == 0) data[64 + blockIdx.x] = 1;
+  __threadfence();
+  if (is_last_block(data)) data[128 + threadIdx.x] = kBug ? __ldg(data + 64 + threadIdx.x) : __ldcg(data + 64 + threadIdx.x);
+}
+
 // Only the ticket shows that the other blocks have finished writing.
 BUG(reads_without_a_ticket, 3, 32, cudaErrorLaunchFailure, "race: a", "of 4 bytes of global memory", "by block (") {
   data[64 + 32 * blockIdx.x + threadIdx.x] = 1;
