@@ -7,6 +7,7 @@ memory. Further requirements are in kernels/resources.toml. Its headings are glo
     loads = 16         # width in bytes of every global load in loops, or in the whole kernel if no loop has one
     stores = 16
     load_share = 0.8   # require that width for only this fraction of the bytes; explain the rest in a comment (also store_share)
+    unrolled = true    # the main work is in no loop, so count the accesses of the whole kernel
     tensor = "HMMA"    # this instruction must appear in a loop
     registers = 128    # maximum per thread
 """
@@ -23,7 +24,7 @@ except ImportError:  # before Python 3.11
     import tomli as tomllib
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
-KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "tensor": str, "registers": int}
+KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "unrolled": bool, "tensor": str, "registers": int}
 CODE_KEYS = set(KEYS) - {"registers"}
 
 
@@ -121,6 +122,8 @@ def check(kernel, table):
         if width is None:
             continue
         counter = kernel.loop_loads if what == "load" else kernel.loop_stores
+        if table.get("unrolled"):
+            counter = code.loads if what == "load" else code.stores
         wanted, share = table.get(what + "_share", 1.0), sass.wide_share(counter, width)
         if not counter:
             problems.append(f"has no global {what} at all")

@@ -4,8 +4,8 @@
 //                               reductions in shared memory. One kernel per direction, no workspace, any size. Launches only c / 32 blocks,
 //                               so 64 channels use two of 132 SMs.
 // v2 welford_shuffles           Each block computes the moments of 512 rows in one pass (Welford's update, merged with shuffles by Chan's
-//                               formula). A second kernel merges the parts in order, and a third normalises. One division per element. Up
-//                               to 65535 * 512 rows.
+//                               formula). The last block of a tile of channels merges the parts in order, and a second kernel normalises.
+//                               One division per element. Up to 65535 * 512 rows and 32768 channels.
 // v3 vectorised_persistent      A thread loads four channels per access and updates four means with one division. A grid that just fills
 //                               the GPU strides over the rows, which leaves few parts to merge.
 // v4 channels_in_shared_memory  A block copies all rows of four channels to shared memory with concurrent cp.async, so two passes add no
@@ -25,64 +25,6 @@
 
 namespace skewbench::batch_norm {
 namespace {
-
-// --- partial sums to per-channel coefficients, for versions that split rows over blocks ------------------------------
-// One block per 8 channels and 32 threads per channel. Thread r takes parts r, r + 32, ...
-
-constexpr int kMerged = 8;
-constexpr int kMergers = kBlock / kMerged;
-
-__global__ void __launch_bounds__(kBlock)
-    batch_norm_combine_moments_kernel(ForwardTraining a, float eps, int64_t parts, MomentsWorkspace workspace) {
-  __shared__ Moments slots[kMaxWarps * kMerged];
-  const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
-  const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
-  Moments moments{};
-#pragma unroll 1
-  for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
-    moments.merge({workspace.term(part, 0)[channel], workspace.term(part, 1)[channel], workspace.term(part, 2)[channel]});
-  device::reduce_lanes<kWarp, kMerged>(moments);
-  device::reduce_warps(moments, kMerged, kMaxWarps, slots);
-  if (threadIdx.x >= kMerged || own >= a.problem.c) return;
-  const float variance = moments.squares / moments.count;
-  const ScaleShift<1> y = scale_shift_from(a.x[channel], moments.mean, variance, eps, a.gamma[channel], a.beta[channel]);
-  a.mean[channel] = y.centre.of[0];
-  a.variance[channel] = variance;
-  workspace.coefficient(0)[channel] = y.centre.of[0];
-  workspace.coefficient(1)[channel] = y.scale.of[0];
-  workspace.coefficient(2)[channel] = y.shift.of[0];
-}
-
-__global__ void __launch_bounds__(kBlock) batch_norm_combine_sums_kernel(Backward a, float eps, int64_t parts, SumsWorkspace workspace) {
-  __shared__ Sums<2> slots[kMaxWarps * kMerged];
-  const int64_t own = int64_t{blockIdx.x} * kMerged + threadIdx.x % kMerged;
-  const int64_t channel = own < a.problem.c ? own : 0;  // threads past c read channel 0 and write nothing
-  Sums<2> sums{};
-#pragma unroll 1
-  for (int64_t part = threadIdx.x / kMerged; part < parts; part += kMergers)
-    sums.merge({workspace.term(part, 0)[channel], workspace.term(part, 1)[channel]});
-  device::reduce_lanes<kWarp, kMerged>(sums);
-  device::reduce_warps(sums, kMerged, kMaxWarps, slots);
-  if (threadIdx.x >= kMerged || own >= a.problem.c) return;
-  const ChannelGradient gradient = channel_gradient(a, eps, channel, sums);
-  workspace.coefficient(0)[channel] = gradient.factor;
-  workspace.coefficient(1)[channel] = gradient.slope;
-  workspace.coefficient(2)[channel] = gradient.shift;
-}
-
-unsigned merging_blocks(const Problem& problem) { return static_cast<unsigned>(ceil_div(problem.c, kMerged)); }
-
-void combine_moments(const ForwardTraining& a, int64_t parts, const MomentsWorkspace& workspace, device::Stream stream) {
-  const auto eps = static_cast<float>(a.problem.eps);
-  batch_norm_combine_moments_kernel<<<merging_blocks(a.problem), kBlock, 0, stream>>>(a, eps, parts, workspace);
-  CUDA_LAUNCHED(batch_norm_combine_moments_kernel);
-}
-
-void combine_sums(const Backward& a, int64_t parts, const SumsWorkspace& workspace, device::Stream stream) {
-  const auto eps = static_cast<float>(a.problem.eps);
-  batch_norm_combine_sums_kernel<<<merging_blocks(a.problem), kBlock, 0, stream>>>(a, eps, parts, workspace);
-  CUDA_LAUNCHED(batch_norm_combine_sums_kernel);
-}
 
 template <class Forward>
 void add_and_relu(const Forward& a, device::Stream stream) {
@@ -215,16 +157,40 @@ __device__ void for_rows(const Shape& shape, const Place<kChannels<version>>& at
   for (int64_t r = begin + at.row; r < end; r += step) visit(at.offset(shape, r));
 }
 
+// Reduces `sums` over all rows: first within the block, then over the parts in the last block of the tile. Returns true in the one thread
+// that holds the total of its channels.
+template <int N, class T, int kTerms>
+__device__ bool reduce_rows(T& sums, const Shape& shape, const Place<N>& at, const Workspace<kTerms>& workspace) {
+  __shared__ T slots[kMaxWarps * kMostColumns];
+  const bool has_result = threadIdx.x < shape.columns && at.has_pack;
+  device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
+  if (gridDim.y == 1) return has_result;  // always so in v3 and v5 if there are more tiles than counters
+  if (has_result) store_sums<N>(workspace, blockIdx.y, at.channel, sums);
+  if (!device::is_last_block(workspace.counters + blockIdx.x, gridDim.y)) return false;
+  sums = {};
+#pragma unroll 1
+  for (int64_t part = at.row; part < gridDim.y; part += at.rows) sums.merge(load_sums<N>(workspace, part, at.channel));
+  device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
+  return has_result;
+}
+
 template <int version>
-__global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(const float* x, Shape shape, MomentsWorkspace workspace) {
+__global__ void __launch_bounds__(kBlock) batch_norm_forward_moments_kernel(ForwardTraining a, Shape shape, MomentsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  __shared__ ChannelMoments<N> slots[kMaxWarps * kMostColumns];
   const Place<N> at(shape);
-  const Pack<N> pivot = device::load<N>(x + at.channel);
+  const Pack<N> pivot = device::load<N>(a.x + at.channel);
   ChannelMoments<N> moments{};
-  for_rows<version>(shape, at, [&](int64_t i) { moments.add(difference(device::load<N>(x + i), pivot)); });
-  device::reduce_whole_block_classes<kMostColumns>(moments, shape.columns, slots);
-  if (threadIdx.x < shape.columns && at.has_pack) store_sums(workspace, blockIdx.y, at.channel, moments);
+  for_rows<version>(shape, at, [&](int64_t i) { moments.add(difference(device::load<N>(a.x + i), pivot)); });
+  if (!reduce_rows(moments, shape, at, workspace)) return;
+#pragma unroll
+  for (int i = 0; i < N; ++i) {
+    const int64_t channel = at.channel + i;
+    const float variance = moments.squares.of[i] / moments.count;
+    const ScaleShift<1> y = scale_shift_from(pivot.of[i], moments.mean.of[i], variance, shape.eps, a.gamma[channel], a.beta[channel]);
+    a.mean[channel] = y.centre.of[0];
+    a.variance[channel] = variance;
+    workspace.set_coefficients(channel, y.centre.of[0], y.scale.of[0], y.shift.of[0]);
+  }
 }
 
 // Stores y for this thread's rows, in training or inference.
@@ -265,7 +231,6 @@ template <int version>
 __global__ void __launch_bounds__(kBlock)
     batch_norm_backward_sums_kernel(Backward a, Shape shape, const float* g, bool is_frozen, SumsWorkspace workspace) {
   constexpr int N = kChannels<version>;
-  __shared__ Sums<2 * N> slots[kMaxWarps * kMostColumns];
   const Place<N> at(shape);
   const Pack<N> mean = device::load<N>(a.mean + at.channel), factor = frozen_factor<N>(a, shape.eps, at.channel);
   Sums<2 * N> sums{};
@@ -276,8 +241,12 @@ __global__ void __launch_bounds__(kBlock)
     if (version == 5 && a.dresidual) device::store(a.dresidual + i, of_g);
     device::store(a.dx + i, product(factor, of_g));
   });
-  device::reduce_whole_block_classes<kMostColumns>(sums, shape.columns, slots);
-  if (threadIdx.x < shape.columns && at.has_pack) store_sums<N>(workspace, blockIdx.y, at.channel, sums);
+  if (!reduce_rows(sums, shape, at, workspace)) return;
+#pragma unroll
+  for (int i = 0; i < N; ++i) {
+    const ChannelGradient gradient = channel_gradient(a, shape.eps, at.channel + i, {sums.of[i], sums.of[N + i]});
+    workspace.set_coefficients(at.channel + i, gradient.factor, gradient.slope, gradient.shift);
+  }
 }
 
 template <int version>
@@ -296,11 +265,10 @@ template <int version>
 void backward(const Backward& a, bool is_frozen, void* memory, device::Stream stream) {
   const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
   const int64_t parts = parts_of_rows(version, a.problem, a.rows);
-  const SumsWorkspace workspace(memory, parts, a.problem.c);
+  const SumsWorkspace workspace(memory, parts, a.problem.c, stream);
   const float* const g = version == 5 ? a.dy : masked_gradient(a, stream);
   batch_norm_backward_sums_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, is_frozen, workspace);
   CUDA_LAUNCHED(batch_norm_backward_sums_kernel);
-  combine_sums(a, parts, workspace, stream);
   if (is_frozen) return;
   batch_norm_backward_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, g, workspace);
   CUDA_LAUNCHED(batch_norm_backward_kernel);
@@ -387,10 +355,9 @@ void launch(const ForwardTraining& a, void* memory, device::Stream stream) {
   constexpr int kMoments = version == 2 ? 2 : 3;  // v5 reuses the kernel of v3
   const Shape shape = shape_of(a.problem, a.rows, kChannels<version>);
   const int64_t parts = parts_of_rows(version, a.problem, a.rows);
-  const MomentsWorkspace workspace(memory, parts, a.problem.c);
-  batch_norm_forward_moments_kernel<kMoments><<<grid_of(shape, parts), kBlock, 0, stream>>>(a.x, shape, workspace);
+  const MomentsWorkspace workspace(memory, parts, a.problem.c, stream);
+  batch_norm_forward_moments_kernel<kMoments><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
   CUDA_LAUNCHED(batch_norm_forward_moments_kernel);
-  combine_moments(a, parts, workspace, stream);
   batch_norm_forward_training_kernel<version><<<grid_of(shape, parts), kBlock, 0, stream>>>(a, shape, workspace);
   CUDA_LAUNCHED(batch_norm_forward_training_kernel);
   if (version < 5) add_and_relu(a, stream);

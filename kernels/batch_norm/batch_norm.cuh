@@ -4,14 +4,13 @@
 #include <cuda_pipeline_primitives.h>
 
 #include "kernels/batch_norm/batch_norm.h"
-#include "kernels/device/pack.cuh"
+#include "kernels/device/last_block.cuh"
 #include "kernels/device/reduce.cuh"
 
 namespace skewbench::batch_norm {
 
 using device::kMaxWarps;
 using device::kWarp;
-using device::Moments;
 using device::Pack;
 using device::Sums;
 
@@ -128,11 +127,15 @@ template <int kTerms>
 struct Workspace {
   float* terms;
   float* coefficients;
+  unsigned* counters;  // one per tile of channels
   int64_t c;
-  Workspace(void* memory, int64_t parts, int64_t c_)
-      : terms(static_cast<float*>(memory)), coefficients(terms + parts * kTerms * c_), c(c_) {}
+  Workspace(void* memory, int64_t parts, int64_t c_, device::Stream stream)
+      : terms(static_cast<float*>(memory)), coefficients(terms + parts * kTerms * c_), counters(device::counters(stream)), c(c_) {}
   __device__ float* term(int64_t part, int which) const { return terms + (part * kTerms + which) * c; }
   __device__ float* coefficient(int which) const { return coefficients + which * c; }
+  __device__ void set_coefficients(int64_t channel, float first, float second, float third) const {
+    coefficient(0)[channel] = first, coefficient(1)[channel] = second, coefficient(2)[channel] = third;
+  }
 };
 using MomentsWorkspace = Workspace<3>;  // count, mean - pivot, squares; then centre, scale, shift
 using SumsWorkspace = Workspace<2>;     // g, g * (x - mean); then factor, slope, shift
@@ -158,7 +161,22 @@ __device__ inline void store_sums(const SumsWorkspace& workspace, int64_t part, 
   }
 }
 
-/// Loads the coefficients that the second kernel combined from all parts.
+/// Loads what store_sums() stored in another block.
+template <int N>
+__device__ inline ChannelMoments<N> load_sums(const MomentsWorkspace& workspace, int64_t part, int64_t channel) {
+  const auto term = [&](int which) { return device::load_part<N>(workspace.term(part, which) + channel); };
+  return {term(0).of[0], term(1), term(2)};
+}
+template <int N>
+__device__ inline Sums<2 * N> load_sums(const SumsWorkspace& workspace, int64_t part, int64_t channel) {
+  const Pack<N> g = device::load_part<N>(workspace.term(part, 0) + channel), gx = device::load_part<N>(workspace.term(part, 1) + channel);
+  Sums<2 * N> sums;
+#pragma unroll
+  for (int i = 0; i < N; ++i) sums.of[i] = g.of[i], sums.of[N + i] = gx.of[i];
+  return sums;
+}
+
+/// Loads the coefficients that the previous kernel combined from all parts.
 template <int N>
 __device__ inline ScaleShift<N> combined(const MomentsWorkspace& workspace, int64_t channel) {
   return {device::load<N>(workspace.coefficient(0) + channel), device::load<N>(workspace.coefficient(1) + channel),

@@ -23,7 +23,7 @@ std::vector<Case> all_cases() {
     for (const int64_t c : {4, 6, 32}) add(rows, c);
   for (const int64_t c : {1, 3, 5, 8, 12, 20, 31, 33, 36, 64, 100}) add(40, c);
   for (const int64_t rows : {511, 512, 513, 1025, 2049, 2100}) add(rows, 1), add(rows, 4), add(rows, 9);
-  add(600, 40), add(3000, 4), add(17000, 1), add(6144, 4), add(3072, 4);
+  add(600, 40), add(3000, 4), add(17000, 5), add(6144, 4), add(3072, 4);
   for (const double mean : {1e4, -1e4}) {
     all.push_back({300, 12, false, false, mean, 1});
     all.push_back({333, 7, false, false, mean, 1});
@@ -306,6 +306,8 @@ TEST(BatchNormCudaRefusals, MessagesGiveTheReason) {
     EXPECT_EQ(why(version, {int64_t{1} << 31}, 1), "2147483648 channels are more than a grid's 2147483647 blocks");
     EXPECT_EQ(why(version, {1 << 20}, int64_t{1} << 40), "1099511627776 rows of 1048576 channels overflow a 64-bit size");
   }
+  EXPECT_EQ(why(2, {32768}, 1000), "");
+  EXPECT_EQ(why(2, {32769}, 1000), "32769 channels are more than 4096 tiles of 8");
   EXPECT_EQ(why(2, {8}, 65535 * 512), "");
   EXPECT_EQ(why(2, {8}, 65535 * 512 + 1), "33553921 rows are more than 65535 blocks of 512 rows");
   for (const int version : {3, 4, 5}) EXPECT_EQ(why(version, {6}, 10), "6 channels: 16-byte accesses need a multiple of 4");

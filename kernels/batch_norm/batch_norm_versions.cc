@@ -3,6 +3,7 @@
 #include <cmath>
 
 #include "kernels/device/choice.h"
+#include "kernels/device/counters.h"
 
 namespace skewbench::batch_norm {
 namespace {
@@ -18,7 +19,9 @@ std::string check_sizes(const Problem& p, int64_t rows) {
   return "";
 }
 
-std::string check_parts(int64_t rows) {
+std::string check_parts(const Problem& p, int64_t rows) {
+  if (p.c > device::kCounters * kMostColumns)
+    return fmt::format("{} channels are more than {} tiles of {}", p.c, device::kCounters, kMostColumns);
   if (rows <= kMaxBlocksY * kRowsOfAPart) return "";
   return fmt::format("{} rows are more than {} blocks of {} rows", rows, kMaxBlocksY, kRowsOfAPart);
 }
@@ -51,10 +54,10 @@ std::string check_separate_addition(const Arguments& a) {
 template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   constexpr int64_t kArrays = std::is_same_v<Arguments, Backward> ? 2 : 1;  // in shared memory
-  return device::first_of([&] { return check_sizes(a.problem, a.rows); }, [&] { return version == 2 ? check_parts(a.rows) : ""; },
-                          [&] { return version >= 3 ? check_quads(a) : ""; },
-                          [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
-                          [&] { return version < 5 ? check_separate_addition(a) : ""; });
+  return device::first_of(
+      [&] { return check_sizes(a.problem, a.rows); }, [&] { return version == 2 ? check_parts(a.problem, a.rows) : ""; },
+      [&] { return version >= 3 ? check_quads(a) : ""; }, [&] { return version == 4 ? check_fits(a.rows, kArrays) : ""; },
+      [&] { return version < 5 ? check_separate_addition(a) : ""; });
 }
 
 // Scratch memory per channel: three partial terms per part (two in the backward pass) and three coefficients.

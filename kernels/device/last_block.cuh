@@ -42,4 +42,21 @@ __device__ inline Pack<N> load_part(const float* from) {
   return value;
 }
 
+/// Ends the backward pass of a per-sample norm. The grid's last block adds `parts` [2, n, c] over the samples, in order, into `first` and
+/// `second` [c], which need no alignment. c is a multiple of N. Does nothing if `parts` is null. All threads of the grid must call it.
+template <int N>
+__device__ inline void sum_over_samples(unsigned* counter, const float* parts, int64_t n, int64_t c, float* first, float* second) {
+  if (!parts || !is_last_block(counter, gridDim.x * gridDim.y)) return;
+#pragma unroll 1
+  for (int64_t i = threadIdx.x * N; i < 2 * c; i += blockDim.x * N) {
+    const float* const from = i < c ? parts + i : parts + n * c + (i - c);
+    Pack<N> sum{};
+#pragma unroll 4  // overlaps the loads
+    for (int64_t sample = 0; sample < n; ++sample) sum = each([](float a, float b) { return a + b; }, sum, load_part<N>(from + sample * c));
+    float* const to = i < c ? first + i : second + (i - c);
+#pragma unroll
+    for (int j = 0; j < N; ++j) to[j] = sum.of[j];
+  }
+}
+
 }  // namespace skewbench::device

@@ -11,9 +11,9 @@
 // Mapping    Up to 256 threads. A thread keeps the same four channels for all its quads.
 // Traffic    Bytes per element: v1 and v2 16 forward (x three times, y once) and 20 backward (x and dy twice, dx once), v3 8 and 12.
 // Numerics   Float, relative to the group's first element, so a large mean loses no precision. Sums go by thread, warp and block, in v2 per
-//            channel first. Parameter gradients are added in sample order. Deterministic.
+//            channel first. The last block adds the parameter gradients in sample order. Deterministic.
 #include "kernels/device/cuda_check.h"
-#include "kernels/device/pack.cuh"
+#include "kernels/device/last_block.cuh"
 #include "kernels/device/reduce.cuh"
 #include "kernels/evo_norm/evo_norm.h"
 
@@ -102,7 +102,7 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_v1_kernel(Forwar
 }
 
 // partial: [2, n, c], or null.
-__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_v1_kernel(Backward a, Group group, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_v1_kernel(Backward a, Group group, float* partial, unsigned* counter) {
   __shared__ Sums<2> slots[kMaxWarps];
   __shared__ float shared_slope;
   const float mean = a.mean[blockIdx.x], rstd = a.rstd[blockIdx.x];
@@ -135,6 +135,7 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_v1_kernel(Backw
     const float x = a.x[at];
     a.dx[at] = fmaf(a.dy[at] * (a.gamma[channel] * rstd), slope_of_activation(x), -((x - mean) * slope));
   });
+  device::sum_over_samples<1>(counter, partial, a.n, a.problem.c, a.dgamma, a.dbeta);
 }
 
 // --- v2 and v3 -----------------------------------------------------------------------------------------------------
@@ -300,10 +301,11 @@ __global__ void __launch_bounds__(kMaxThreads) evo_norm_forward_slab_kernel(Forw
 }
 
 template <int version>
-__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads) evo_norm_backward_slab_kernel(Backward a, Slab slab, float* partial, unsigned* counter) {
   extern __shared__ float4 slots[];
   const Place at(slab);
   backward_slab(a, slab, at, partial, Items<version>(slots, a.x, slab, at), Items<version>(slots + slab.items, a.dy, slab, at));
+  device::sum_over_samples<4>(counter, partial, a.n, a.problem.c, a.dgamma, a.dbeta);
 }
 
 // Returns the shared memory size for `arrays` arrays of a slab, and raises the kernel's limit to allow it.
@@ -311,27 +313,6 @@ template <int version, class Kernel>
 int shared_bytes(Kernel kernel, const Slab& slab, int arrays) {
   if constexpr (version == 3) CUDA_CALL(cudaFuncSetAttribute(kernel, cudaFuncAttributeMaxDynamicSharedMemorySize, kMostSharedBytes));
   return version == 3 ? slab.items * arrays * static_cast<int>(sizeof(float4)) : 0;
-}
-
-// --- last step of every backward version ---------------------------------------------------------------------------
-
-// `partial` holds the per-sample sums [2, n, c], dgamma first.
-__global__ void __launch_bounds__(kMaxThreads) evo_norm_sum_over_samples_kernel(Backward a, const float* partial) {
-  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMaxThreads + threadIdx.x;  // channels of dgamma, then those of dbeta
-  if (i >= 2 * c) return;
-  float* const to = i < c ? a.dgamma + i : a.dbeta + (i - c);
-  const float* const from = i < c ? partial + i : partial + a.n * c + (i - c);
-  __builtin_assume(a.n > 0);  // removes the loop's entry check
-  float sum = 0;
-#pragma unroll 1
-  for (int64_t sample = 0; sample < a.n; ++sample) sum += from[sample * c];
-  *to = sum;
-}
-
-void sum_over_samples(const Backward& a, const float* partial, device::Stream stream) {
-  if (!partial) return;
-  evo_norm_sum_over_samples_kernel<<<static_cast<unsigned>(ceil_div(2 * a.problem.c, kMaxThreads)), kMaxThreads, 0, stream>>>(a, partial);
-  CUDA_LAUNCHED(evo_norm_sum_over_samples_kernel);
 }
 
 unsigned blocks(const Problem& problem, int64_t n) { return static_cast<unsigned>(n * problem.groups); }
@@ -352,9 +333,8 @@ void launch(const Backward& a, void* workspace, device::Stream stream) {
   const Slab slab(a.problem);
   auto* const kernel = evo_norm_backward_slab_kernel<version>;
   float* const partial = partial_sums(a, workspace);
-  kernel<<<slab.blocks(a.n), slab.threads(), shared_bytes<version>(kernel, slab, 2), stream>>>(a, slab, partial);
+  kernel<<<slab.blocks(a.n), slab.threads(), shared_bytes<version>(kernel, slab, 2), stream>>>(a, slab, partial, device::counters(stream));
   CUDA_LAUNCHED(evo_norm_backward_slab_kernel);
-  sum_over_samples(a, partial, stream);
 }
 
 template void launch<2>(const Forward&, void*, device::Stream);
@@ -373,9 +353,8 @@ template <>
 void launch<1>(const Backward& a, void* workspace, device::Stream stream) {
   const Group group(a.problem);
   float* const partial = partial_sums(a, workspace);
-  evo_norm_backward_v1_kernel<<<blocks(a.problem, a.n), group.threads(), 0, stream>>>(a, group, partial);
+  evo_norm_backward_v1_kernel<<<blocks(a.problem, a.n), group.threads(), 0, stream>>>(a, group, partial, device::counters(stream));
   CUDA_LAUNCHED(evo_norm_backward_v1_kernel);
-  sum_over_samples(a, partial, stream);
 }
 
 }  // namespace skewbench::evo_norm

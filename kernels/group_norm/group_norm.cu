@@ -20,44 +20,25 @@
 //            gradients each add 4 in v5 (the minimum), and a pass of 8 to 12 in the others.
 // Numerics   Float, relative to the group's first element. The mean is kept as two floats. Threads sum sequentially, then in trees, for an
 //            error of about sqrt(size / 256) roundings. The ReLU propagates NaN. Its gradient is 0 unless y > 0, so also for a NaN.
-//            Parameter gradients are added in sample order. Deterministic.
-// Limits     65535 samples (v3: 2^31 groups in total). v3 to v5 need k divisible by 4 and 16-byte aligned arrays. v4 and v5 need groups of
-//            at most 90 KiB (backward: x and g together). y may alias x, and in v5 also the residual.
+//            The last block adds the parameter gradients in sample order. Deterministic.
+// Limits     2^31 groups in total, and 65535 samples except in v3. v3 to v5 need k divisible by 4 and 16-byte aligned arrays. v4 and v5
+//            need groups of at most 90 KiB (backward: x and g together). y may alias x, and in v5 also the residual.
 #include <limits>
 
+#include "kernels/device/last_block.cuh"
 #include "kernels/device/passes.cuh"
 #include "kernels/group_norm/group_norm.cuh"
 
 namespace skewbench::group_norm {
 namespace {
 
-// --- unfused passes, and the last step of the parameter gradients ------------------------------------------------------
-
-__global__ void __launch_bounds__(kMaxThreads) group_norm_sum_over_samples_kernel(Backward a, const float* partial) {
-  const int64_t c = a.problem.c, i = int64_t{blockIdx.x} * kMaxThreads + threadIdx.x;  // channels of dbeta, then those of dgamma
-  if (i >= 2 * c) return;
-  const bool is_gamma = i >= c;
-  float* const to = is_gamma ? a.dgamma + (i - c) : a.dbeta + i;
-  const float* const from = is_gamma ? partial + a.n * c + (i - c) : partial + i;
-  float sum = 0;
-  int64_t sample = 0;
-#pragma unroll 1
-  do sum += from[sample * c];
-  while (++sample < a.n);
-  *to = sum;
-}
+// --- unfused passes ------------------------------------------------------------------------------------------------
 
 void add_and_relu(const Forward& a, device::Stream stream) {
   device::add_and_relu(a.size(), a.y, a.problem.add ? a.residual : nullptr, a.problem.relu, stream);
 }
 const float* masked_gradient(const Backward& a, device::Stream stream) {
   return device::masked_gradient(a.size(), a.problem.relu ? a.y : nullptr, a.dy, a.wants_residual() ? a.dresidual : nullptr, a.dx, stream);
-}
-
-void sum_over_samples(const Backward& a, const float* partial, device::Stream stream) {
-  const auto grid = static_cast<unsigned>(ceil_div(2 * a.problem.c, kMaxThreads));
-  group_norm_sum_over_samples_kernel<<<grid, kMaxThreads, 0, stream>>>(a, partial);
-  CUDA_LAUNCHED(group_norm_sum_over_samples_kernel);
 }
 
 // --- v1 ------------------------------------------------------------------------------------------------------------
@@ -169,7 +150,8 @@ __device__ void for_channel_sums(const Backward& a, const Shape& shape, const Ro
 }
 
 // g is dy masked by the ReLU and may alias dx. `partial` is [2, n, c] or null.
-__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v1_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads)
+    group_norm_backward_v1_kernel(Backward a, Shape shape, const float* g, float* partial, unsigned* counter) {
   __shared__ Sums<2> channels[kMaxThreads], groups[kMaxThreads];
   __shared__ GradientMeans shared_means;
   const Rows at(shape);
@@ -191,11 +173,12 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v1_kernel(Bac
   const GradientMeans means =
       from_thread_0(&shared_means, [&] { return GradientMeans{total.of[0] / shape.size, total.of[1] / shape.size}; });
 
-  if (at.row >= at.rows) return;
-  for_channels(at, [&](int64_t j) {
-    const InputGradient<1> gradient(mean, rstd, means, a.gamma, at.channel + j);
-    for_pixels(shape, at, j, [&](int64_t i) { a.dx[i] = gradient({a.x[i]}, {g[i]}).of[0]; });
-  });
+  if (at.row < at.rows)
+    for_channels(at, [&](int64_t j) {
+      const InputGradient<1> gradient(mean, rstd, means, a.gamma, at.channel + j);
+      for_pixels(shape, at, j, [&](int64_t i) { a.dx[i] = gradient({a.x[i]}, {g[i]}).of[0]; });
+    });
+  device::sum_over_samples<1>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
 // --- v2 to v5 ------------------------------------------------------------------------------------------------------
@@ -277,9 +260,11 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v2_kernel(Forw
   store_y(a, shape, at, statistics, [&](int64_t p, int64_t q) { return device::load<1>(a.x + at.offset(shape, p, q)); });
 }
 
-__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v2_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads)
+    group_norm_backward_v2_kernel(Backward a, Shape shape, const float* g, float* partial, unsigned* counter) {
   __shared__ GradientScratch<1> scratch;
   backward_in_memory(a, shape, Place<1>(shape, a.problem.groups, blockIdx.y, blockIdx.x), g, partial, scratch);
+  device::sum_over_samples<1>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
 // `item` is a group index in [0, n * groups).
@@ -304,12 +289,14 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_v3_kernel(Forw
   } while ((item += gridDim.x) < items);
 }
 
-__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_v3_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads)
+    group_norm_backward_v3_kernel(Backward a, Shape shape, const float* g, float* partial, unsigned* counter) {
   __shared__ GradientScratch<4> scratch;
   const auto items = static_cast<unsigned>(a.n * a.problem.groups);
   unsigned item = blockIdx.x;
   do backward_in_memory(a, shape, place(shape, a.problem, item), g, partial, scratch);
   while ((item += gridDim.x) < items);
+  device::sum_over_samples<4>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
 // Shared memory of statistics_of_slots().
@@ -360,7 +347,8 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_forward_kept_kernel(Fo
 
 // v5: g is dy.
 template <int version>
-__global__ void __launch_bounds__(kMaxThreads) group_norm_backward_kept_kernel(Backward a, Shape shape, const float* g, float* partial) {
+__global__ void __launch_bounds__(kMaxThreads)
+    group_norm_backward_kept_kernel(Backward a, Shape shape, const float* g, float* partial, unsigned* counter) {
   extern __shared__ float4 group[];  // x, then g, which v5 masks in place
   __shared__ GradientScratch<4> scratch;
   float4* const group_g = group + shape.pixels * shape.packs;
@@ -386,6 +374,7 @@ __global__ void __launch_bounds__(kMaxThreads) group_norm_backward_kept_kernel(B
     return element;
   };
   store_dx(a, shape, at, mean, rstd, gradient_means(a, shape, at, mean, rstd, partial, scratch, masked), kept);
+  device::sum_over_samples<4>(counter, partial, a.n, shape.c, a.dbeta, a.dgamma);
 }
 
 // --- launches ------------------------------------------------------------------------------------------------------
@@ -409,9 +398,9 @@ void enqueue(void (*kernel)(Parameters...), const Problem& problem, int64_t n, i
 
 constexpr void (*kForward[])(Forward, Shape) = {group_norm_forward_v1_kernel, group_norm_forward_v2_kernel, group_norm_forward_v3_kernel,
                                                 group_norm_forward_kept_kernel<4>, group_norm_forward_kept_kernel<5>};
-constexpr void (*kBackward[])(Backward, Shape, const float*, float*) = {group_norm_backward_v1_kernel, group_norm_backward_v2_kernel,
-                                                                        group_norm_backward_v3_kernel, group_norm_backward_kept_kernel<4>,
-                                                                        group_norm_backward_kept_kernel<5>};
+constexpr void (*kBackward[])(Backward, Shape, const float*, float*, unsigned*) = {
+    group_norm_backward_v1_kernel, group_norm_backward_v2_kernel, group_norm_backward_v3_kernel, group_norm_backward_kept_kernel<4>,
+    group_norm_backward_kept_kernel<5>};
 
 }  // namespace
 
@@ -429,8 +418,7 @@ void launch(const Backward& arguments, void* workspace, device::Stream stream) {
   const Shape shape = shape_of(a.problem, version < 3 ? 1 : 4);
   const float* const g = version < 5 ? masked_gradient(a, stream) : a.dy;
   float* const partial = a.dgamma ? static_cast<float*>(workspace) : nullptr;  // the samples' sums, [2, n, c]
-  enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial);
-  if (partial) sum_over_samples(a, partial, stream);
+  enqueue<version>(kBackward[version - 1], a.problem, a.n, 2, shape, stream, a, shape, g, partial, device::counters(stream));
 }
 
 template void launch<1>(const Forward&, void*, device::Stream);

@@ -24,7 +24,7 @@ std::string check_blocks(const Problem& p, int64_t n) {
   return "";
 }
 
-// v3 uses one index for the groups of all samples.
+// The groups of all samples share one 32-bit counter, and in v3 one index.
 std::string check_items(const Problem& p, int64_t n) {
   if (product({n, p.groups}) <= kMaxBlocks) return "";
   return fmt::format("{} samples of {} groups are more than {} groups in all", n, p.groups, kMaxBlocks);
@@ -68,9 +68,9 @@ std::string check_use(const Backward& a, bool) {
 template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   const Problem& p = a.problem;
-  return device::first_of([&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? check_items(p, a.n) : check_blocks(p, a.n); },
-                          [&] { return version >= 3 ? check_quads(a) : ""; }, [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; },
-                          [&] { return check_use(a, version == 5); });
+  return device::first_of([&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? "" : check_blocks(p, a.n); },
+                          [&] { return check_items(p, a.n); }, [&] { return version >= 3 ? check_quads(a) : ""; },
+                          [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; }, [&] { return check_use(a, version == 5); });
 }
 
 // Scratch memory for the per-sample sums of dgamma and dbeta.

@@ -8,15 +8,17 @@
 //                       logits and dlogits, and a multiple of 4 classes up to 1,024, as in CIFAR-100 (100) and ImageNet (1,000).
 //
 // Numerics   Float. Each lane sums its classes in order (v3: four at a time), then lanes are added pairwise.
-// Totals     One block adds the per-sample results in double, which fixes the order without a second level. 10,000 samples take about 40
-//            rounds of loads.
+// Totals     The last block adds the per-sample results in double, in a fixed order. 10,000 samples take about 80 rounds of loads.
 #include "kernels/device/cuda_check.h"
+#include "kernels/device/last_block.cuh"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 namespace skewbench::softmax_cross_entropy {
 namespace {
 
 using device::kWarp;
+
+constexpr int kBlock = 128, kWarps = kBlock / kWarp;
 
 // e^difference for difference = logit - largest <= 0, with one multiplication and one exp2. The relative error is 2^-22 plus half an ulp of
 // the product per unit of the exponent, comparable to that of rounding the difference.
@@ -57,7 +59,7 @@ __device__ T sum_of_lanes(T value) {
 // handles large rows.
 template <int version>
 struct Row {
-  static constexpr int kLanes = version == 1 ? 1 : kWarp, kRows = version == 1 ? 128 : 4;  // threads per row, rows per block
+  static constexpr int kLanes = version == 1 ? 1 : kWarp, kRows = kBlock / kLanes;  // threads per row, rows per block
   __device__ Row(const float* row, int count) : logits(row), classes(count) { __builtin_assume(classes > 0); }
 
   template <class Visit>
@@ -93,7 +95,7 @@ struct Row {
 // unrolled to keep the array out of local memory.
 template <>
 struct Row<3> {
-  static constexpr int kLanes = kWarp, kRows = 4, kQuads = kMostClassesInRegisters / 4 / kWarp;
+  static constexpr int kLanes = kWarp, kRows = kWarps, kQuads = kMostClassesInRegisters / 4 / kWarp;
   __device__ Row(const float* logits, int classes) : quads(classes / 4) {
     const float4* const row = reinterpret_cast<const float4*>(logits);
 #pragma unroll
@@ -146,7 +148,7 @@ __device__ int64_t sample_of_thread() {
 }
 
 template <int version>
-__global__ void loss_and_gradient_kernel(LossAndGradient a) {
+__device__ void loss_and_gradient_of_sample(const LossAndGradient& a) {
   const int64_t sample = sample_of_thread<version>();
   if (sample >= a.n) return;  // uniform across the row's threads
   const int classes = static_cast<int>(a.classes);
@@ -164,7 +166,7 @@ __global__ void loss_and_gradient_kernel(LossAndGradient a) {
 
 // ahead [n] gets the number of classes that rank ahead of the label.
 template <int version>
-__global__ void evaluate_kernel(Evaluate a, float* losses, int32_t* ahead) {
+__device__ void evaluate_sample(const Evaluate& a, float* losses, float* ahead) {
   const int64_t sample = sample_of_thread<version>();
   if (sample >= a.n) return;
   const int classes = static_cast<int>(a.classes);
@@ -175,48 +177,56 @@ __global__ void evaluate_kernel(Evaluate a, float* losses, int32_t* ahead) {
   const int before = row.places_before(own);
   if (threadIdx.x > 0) return;
   losses[sample] = loss_of(sum, largest, own.logit);
-  ahead[sample] = before;
+  ahead[sample] = static_cast<float>(before);
 }
 
-constexpr int kBlock = 256, kWarps = kBlock / kWarp;  // for the block that sums over samples
+__device__ int thread_of_block() { return static_cast<int>(threadIdx.y * blockDim.x + threadIdx.x); }
 
 // Sums over the block. `of_warps` has one element per warp and must not be reused.
 __device__ double block_sum(double value, double (&of_warps)[kWarps]) {
   for (int other = kWarp / 2; other > 0; other /= 2) value += __shfl_down_sync(0xffffffff, value, other);
-  if (threadIdx.x % kWarp == 0) of_warps[threadIdx.x / kWarp] = value;
+  if (thread_of_block() % kWarp == 0) of_warps[thread_of_block() / kWarp] = value;
   __syncthreads();  // all warp sums are ready
   double sum = of_warps[0];
   for (int warp = 1; warp < kWarps; ++warp) sum += of_warps[warp];
   return sum;
 }
 
-__global__ void sum_losses_kernel(LossAndGradient a) {
+template <int version>
+__global__ void loss_and_gradient_kernel(LossAndGradient a, unsigned* counter) {
+  loss_and_gradient_of_sample<version>(a);
+  if (!device::is_last_block(counter, gridDim.x)) return;
   __shared__ double of_warps[kWarps];
-  const int thread = static_cast<int>(threadIdx.x);
+  const int thread = thread_of_block();
   double sum = 0;
 #pragma unroll 1
   for (int64_t i = thread; i < a.n; i += kBlock)
-    sum += (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser * static_cast<double>(a.losses[i]);
+    sum +=
+        (a.weights ? static_cast<double>(a.weights[i]) : 1.0) / a.normaliser * static_cast<double>(device::load_part(a.losses + i).of[0]);
   sum = block_sum(sum, of_warps);
   if (thread > 0) return;
   *a.total = sum;
 }
 
-__global__ void sum_evaluation_kernel(int64_t n, const float* losses, const int32_t* ahead, Evaluation* result) {
+template <int version>
+__global__ void evaluate_kernel(Evaluate a, float* losses, float* ahead, unsigned* counter) {
+  evaluate_sample<version>(a, losses, ahead);
+  if (!device::is_last_block(counter, gridDim.x)) return;
   __shared__ double of_losses[kWarps], of_first[kWarps], of_top[kWarps];
-  const int thread = static_cast<int>(threadIdx.x);
+  const int thread = thread_of_block();
   double loss = 0, first = 0, top = 0;  // counts are exact integers below 2^53
 #pragma unroll 1
-  for (int64_t i = thread; i < n; i += kBlock) {
-    loss += static_cast<double>(losses[i]);
-    first += ahead[i] == 0 ? 1 : 0;
-    top += ahead[i] < kTop ? 1 : 0;
+  for (int64_t i = thread; i < a.n; i += kBlock) {
+    loss += static_cast<double>(device::load_part(losses + i).of[0]);
+    const float before = device::load_part(ahead + i).of[0];
+    first += before == 0 ? 1 : 0;
+    top += before < kTop ? 1 : 0;
   }
   loss = block_sum(loss, of_losses);
   first = block_sum(first, of_first);
   top = block_sum(top, of_top);
   if (thread > 0) return;
-  *result = {loss, static_cast<int64_t>(first), static_cast<int64_t>(top)};
+  *a.result = {loss, static_cast<int64_t>(first), static_cast<int64_t>(top)};
 }
 
 template <int version>
@@ -232,20 +242,15 @@ unsigned blocks(int64_t n) {
 
 template <int version>
 void launch(const LossAndGradient& a, void*, device::Stream stream) {
-  loss_and_gradient_kernel<version><<<blocks<version>(a.n), block<version>(), 0, stream>>>(a);
+  loss_and_gradient_kernel<version><<<blocks<version>(a.n), block<version>(), 0, stream>>>(a, device::counters(stream));
   CUDA_LAUNCHED(loss_and_gradient_kernel);
-  sum_losses_kernel<<<1, kBlock, 0, stream>>>(a);
-  CUDA_LAUNCHED(sum_losses_kernel);
 }
 
 template <int version>
 void launch(const Evaluate& a, void* workspace, device::Stream stream) {
   auto* const losses = static_cast<float*>(workspace);
-  auto* const ahead = reinterpret_cast<int32_t*>(losses + a.n);
-  evaluate_kernel<version><<<blocks<version>(a.n), block<version>(), 0, stream>>>(a, losses, ahead);
+  evaluate_kernel<version><<<blocks<version>(a.n), block<version>(), 0, stream>>>(a, losses, losses + a.n, device::counters(stream));
   CUDA_LAUNCHED(evaluate_kernel);
-  sum_evaluation_kernel<<<1, kBlock, 0, stream>>>(a.n, losses, ahead, a.result);
-  CUDA_LAUNCHED(sum_evaluation_kernel);
 }
 
 template void launch<1>(const LossAndGradient&, void*, device::Stream);
