@@ -10,6 +10,10 @@
 
 #include "comm/exchange/progress_beacon.h"
 
+// Open MPI 4's query only tells how the library was built (open-mpi/ompi#7963). This is its run-time switch, which conda-forge turns off.
+// Reading it through MPI_T would load every component, including those that the site has excluded.
+extern "C" [[gnu::weak]] bool opal_cuda_support;
+
 namespace skewbench::exchange {
 
 void check_mpi(int code, const char* call, const char* file, int line) {
@@ -21,6 +25,9 @@ void check_mpi(int code, const char* call, const char* file, int line) {
 }
 
 MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(patience) {
+#if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
+  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);  // a process without a launcher would insist on ssh, and never use it
+#endif
   MPI_CALL(MPI_Init(argc, argv));
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));
   int rank = 0, size = 0;
@@ -61,7 +68,9 @@ MpiSession::~MpiSession() {
 }
 
 bool mpi_reads_device_memory() {
-#if defined(MPIX_CUDA_AWARE_SUPPORT)
+#if defined(MPIX_CUDA_AWARE_SUPPORT) && OMPI_MAJOR_VERSION < 5
+  return MPIX_Query_cuda_support() == 1 && &opal_cuda_support && opal_cuda_support;
+#elif defined(MPIX_CUDA_AWARE_SUPPORT)
   return MPIX_Query_cuda_support() == 1;
 #elif defined(MPIX_GPU_SUPPORT_CUDA)  // MPICH
   int supported = 0;

@@ -36,7 +36,7 @@ class MpiSession {
   Watchdog watchdog_;
 };
 
-/// Whether MPI reports that it is CUDA-aware. Call after MPI_Init.
+/// Whether MPI has CUDA support, and that support is enabled. Call after MPI_Init.
 bool mpi_reads_device_memory();
 
 enum class Ranks { all, of_this_host };

@@ -16,6 +16,7 @@ int64_t& piece_bytes() {
 }
 
 int64_t Transport::await(int64_t bytes) {
+  end_overlap();
   int64_t here = 0;
   wait_until([&] { return (here = progress()) > bytes; }, [this] { return missing(); });
   return here;

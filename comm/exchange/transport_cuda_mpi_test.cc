@@ -1,4 +1,4 @@
-// Tests that every device transport delivers its messages in stream order.
+// Tests that every device transport delivers its messages in stream order, and lets other work overlap with them.
 // ranks: 1 2 3
 #include "comm/exchange/cuda_mpi_test_main.h"
 #include "comm/exchange/transport_cases.h"
@@ -22,6 +22,78 @@ TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   const bool is_direct = GetParam() == "mpi" && mpi_reads_device_memory() && !device::properties().is_on_cpu;
   const char* const expected = GetParam() == "nccl" ? "NCCL " : is_direct ? "MPI from device memory" : "MPI through page-locked copies";
   EXPECT_TRUE(transport->name().starts_with(expected)) << transport->name();
+}
+
+/// The emulator runs work only when something waits for it, and one operation per query. Stale data thus proves that nothing has waited.
+class Overlap : public testing::Test {
+ protected:
+  static constexpr int kMessages = 8;  // of one byte each
+
+  void SetUp() override {
+    NEEDS_DEVICE();
+    if (!device::properties().is_on_cpu || world.size() == 1) GTEST_SKIP() << "needs the emulator and two ranks";
+  }
+
+  /// Starts a round on a ring of the ranks.
+  void begin(Transport& transport, std::byte* from, std::byte* to) {
+    const int me = world.rank(), next = (me + 1) % world.size(), previous = (me + world.size() - 1) % world.size();
+    std::vector<Message> sends;
+    receives.clear();
+    for (int i = 0; i < kMessages; ++i) {
+      sends.push_back({next, from + i, 1, {me, next}});
+      receives.push_back({previous, to + i, 1, {previous, me}});
+    }
+    transport.begin(sends, receives);
+  }
+
+  static int last_of(Memory memory, const std::byte* messages) {
+    uint8_t value = 0;
+    memory.download(&value, messages + kMessages - 1, 1);
+    return value;
+  }
+
+  const Communicator& world = *test_communicator();
+  std::vector<Message> receives;
+};
+
+TEST_F(Overlap, MpiStartsAfterQueuedWorkWithoutBlockingTheHost) {
+  for (const bool is_staged : {true, false}) {
+    device::Queue queue;
+    const Memory memory(queue);
+    Buffer<std::byte> vectors(memory, 2 * kMessages);
+    device::PinnedBuffer pinned;  // replaces device memory for CUDA-aware MPI: both the stream and MPI can access it
+    std::byte* const host = pinned.at_least(2 * kMessages);
+    std::byte* const from = is_staged ? vectors.data() : host;
+    const auto transport = make_mpi_transport(world, memory, is_staged);
+    for (int round = 1; round <= 2; ++round) {
+      host[0] = std::byte{0};
+      device::fill_bytes(vectors.data(), round, kMessages, queue.stream());
+      device::copy_to_host(host, vectors.data(), kMessages, queue.stream());
+      begin(*transport, from, from + kMessages);
+      EXPECT_EQ(transport->progress(), 0);
+      EXPECT_EQ(host[0], std::byte{0}) << "the host has waited for the queue";
+      if (round == 1) transport->await();
+      while (transport->progress() != kWhole) sched_yield();
+      EXPECT_EQ(last_of(is_staged ? memory : Memory(), from + kMessages), round);
+    }
+  }
+}
+
+TEST_F(Overlap, NcclHoldsTheQueueOnlyOnceTheMessagesAreAwaited) {
+  device::Queue queue;
+  const Memory memory(queue);
+  if (const std::string reason = why_no_nccl(world, memory); !reason.empty()) GTEST_SKIP() << reason;
+  Buffer<std::byte> from(memory, kMessages), to(memory, kMessages);
+  const auto transport = make_nccl_transport(world, memory);
+  device::fill_bytes(from.data(), 7, kMessages, queue.stream());
+  memory.zero(to.data(), kMessages);
+  begin(*transport, from.data(), to.data());
+  for (int layer = 0; layer < 3; ++layer) {
+    EXPECT_EQ(transport->progress(), 0);
+    EXPECT_EQ(last_of(memory, to.data()), 0) << "the queue has waited for the messages";
+  }
+  transport->await();
+  EXPECT_EQ(last_of(memory, to.data()), 7);
 }
 
 }  // namespace

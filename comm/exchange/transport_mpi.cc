@@ -3,6 +3,7 @@
 #include <exception>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "comm/exchange/transport.h"
 #include "kernels/base/aligned.h"
@@ -16,9 +17,9 @@ class Staging {
  public:
   explicit Staging(device::Queue& queue) : queue_(queue) {}
 
-  /// Copies each distinct vector of `sends` to the host after all queued work, and waits for the copies. Redirects both lists to host
-  /// memory.
-  void download(std::vector<Message>& sends, std::vector<Message>& receives) {
+  /// Queues a copy of each distinct vector of `sends` to the host, after all queued work. Redirects both lists to host memory, which MPI
+  /// may use once the returned stream has reached this point.
+  device::Stream download(std::vector<Message>& sends, std::vector<Message>& receives) {
     uploads_ = receives;
     int64_t bytes = 0;
     const auto reserve = [&](const Message& message) {
@@ -31,15 +32,15 @@ class Staging {
       if (!offsets.contains({message.data, message.bytes})) offsets[{message.data, message.bytes}] = reserve(message);
     std::vector<int64_t> arrivals;
     for (const Message& message : receives) arrivals.push_back(reserve(message));
-    device::wait(stream_.get());  // the last round's uploads may still read the memory
+    if (bytes > memory_.bytes()) device::wait(stream_.get());  // the last round's uploads may still read the old memory
     std::byte* const memory = memory_.at_least(bytes);
     ready_.record(queue_.stream());
     ready_.hold(stream_.get());
     for (const auto& [vector, offset] : offsets) device::copy_to_host(memory + offset, vector.first, vector.second, stream_.get());
-    device::wait(stream_.get());
     for (Message& message : sends) message.data = memory + offsets[{message.data, message.bytes}];
     for (std::size_t i = 0; i < receives.size(); ++i) receives[i].data = memory + arrivals[i];
     arrived_ = receives;
+    return stream_.get();
   }
 
   /// Uploads the received messages. Work queued afterwards sees them.
@@ -58,16 +59,24 @@ class Staging {
   std::vector<Message> uploads_, arrived_;
 };
 
-/// Messages are interleaved: the first piece of every message is sent before any second piece.
+/// Messages are interleaved: the first piece of every message is sent before any second piece. MPI knows nothing of streams, so on a
+/// device begin() only records an event, and progress() starts MPI once that has completed.
 class MpiTransport : public Transport {
  public:
   MpiTransport(const Communicator& communicator, Memory memory, bool is_staged)
       : Transport(communicator, memory), own_(communicator.handle()), exceptions_(std::uncaught_exceptions()) {
     if (is_staged) staging_.emplace(memory.queue());
+    if (memory.on_device()) ready_.emplace();
   }
   // Do not wait during stack unwinding: the other ranks may never respond, which would hide the error.
   ~MpiTransport() override {
-    if (std::uncaught_exceptions() == exceptions_) MPI_Waitall(static_cast<int>(requests_.size()), requests_.data(), MPI_STATUSES_IGNORE);
+    if (std::uncaught_exceptions() != exceptions_) return;
+    try {
+      end_overlap();  // the other ranks may have started their half
+    } catch (const Error&) {
+      return;
+    }
+    MPI_Waitall(static_cast<int>(requests_.size()), requests_.data(), MPI_STATUSES_IGNORE);
   }
 
   std::string name() const override {
@@ -80,17 +89,14 @@ class MpiTransport : public Transport {
     requests_.clear();
     pieces_.clear();
     next_ = 0;
-    if (staging_) {
-      std::vector<Message> out = sends, in = receives;
-      staging_->download(out, in);
-      start(out, in);
-    } else {
-      memory().wait();
-      start(sends, receives);
-    }
+    if (!ready_) return start(sends, receives);
+    deferred_ = Round{sends, receives};
+    ready_->record(staging_ ? staging_->download(deferred_->sends, deferred_->receives) : memory().queue().stream());
   }
 
   int64_t progress() override {
+    if (deferred_ && !ready_->has_completed()) return 0;
+    end_overlap();
     for (int done = 0; next_ < requests_.size(); ++next_) {
       MPI_CALL(MPI_Test(&requests_[next_], &done, MPI_STATUS_IGNORE));
       if (!done) return next_ < arriving_ && !staging_ ? pieces_[next_].begin : 0;  // pending sends need further polling
@@ -118,6 +124,17 @@ class MpiTransport : public Transport {
     int64_t begin;
     Message message;
   };
+
+  struct Round {
+    std::vector<Message> sends, receives;
+  };
+
+  void end_overlap() final {
+    if (!deferred_) return;
+    const Round round = *std::exchange(deferred_, std::nullopt);
+    ready_->wait();
+    start(round.sends, round.receives);
+  }
 
   template <class Call>
   void for_each_piece(const std::vector<Message>& messages, Call call) {
@@ -151,6 +168,8 @@ class MpiTransport : public Transport {
   const Communicator own_;  // private, so that unrelated messages cannot match
   int exceptions_;          // uncaught exceptions at construction
   std::optional<Staging> staging_;
+  std::optional<device::Event> ready_;  // on a device: MPI may use the buffers of deferred_
+  std::optional<Round> deferred_;
   std::vector<MPI_Request> requests_;  // receives, then sends
   std::vector<Piece> pieces_;          // [request]
   std::size_t arriving_ = 0;           // the number of receives

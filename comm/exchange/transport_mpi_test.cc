@@ -86,3 +86,17 @@ TEST(Transport, NcclNeedsOneGpuPerRank) {
 
 }  // namespace
 }  // namespace skewbench::exchange
+
+#if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5 && __has_include(<mpi-ext.h>)
+extern "C" int MPIX_Query_cuda_support() { return 1; }  // replaces the library's: "built with CUDA"
+extern "C" [[gnu::weak]] bool opal_cuda_support;
+
+TEST(OpenMpi4, ReadsDeviceMemoryOnlyIfItsCudaSupportIsEnabled) {
+  ASSERT_NE(&opal_cuda_support, nullptr);
+  const bool original = opal_cuda_support;
+  for (const bool is_enabled : {false, true, original}) {
+    opal_cuda_support = is_enabled;
+    EXPECT_EQ(skewbench::exchange::mpi_reads_device_memory(), is_enabled);
+  }
+}
+#endif

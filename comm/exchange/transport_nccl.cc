@@ -9,7 +9,6 @@
 #include <array>
 #include <cstring>
 #include <exception>
-#include <utility>
 
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/queue.h"
@@ -56,10 +55,9 @@ class NcclTransport : public Transport {
   }
 
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
-    is_awaited_ = true;
+    if (sends.empty() && receives.empty()) return;
     ready_.record(memory().queue().stream());
     ready_.hold(stream_.get());
-    if (sends.empty() && receives.empty()) return;
     ncclResult_t first = ncclSuccess;  // always end the group, then report the first error
     const auto keep = [&](ncclResult_t result) {
       if (first == ncclSuccess) first = result;
@@ -71,27 +69,33 @@ class NcclTransport : public Transport {
       keep(ncclRecv(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_, stream_.get()));
     keep(ncclGroupEnd());
     if (first != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", first, comm_, __FILE__, __LINE__);
+    done_.record(stream_.get());
+    is_in_flight_ = true;
   }
 
-  // The queue waits for the messages, the host does not.
   int64_t progress() override {
-    if (!std::exchange(is_awaited_, false)) return kWhole;
+    if (!is_in_flight_) return kWhole;
     ncclResult_t state = ncclSuccess;
     NCCL_CALL(comm_, ncclCommGetAsyncError(comm_, &state));
     if (state != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", state, comm_, __FILE__, __LINE__);
-    done_.record(stream_.get());
-    done_.hold(memory().queue().stream());
-    return kWhole;
+    is_in_flight_ = !done_.has_completed();
+    return is_in_flight_ ? 0 : kWhole;
   }
   bool release() override { return progress() == kWhole; }
   std::vector<PendingMessage> missing() const override { return {}; }  // the device waits, not the host
 
  private:
+  // The queue waits for the messages, the host does not.
+  void end_overlap() override {
+    if (progress() != kWhole) done_.hold(memory().queue().stream());
+    is_in_flight_ = false;
+  }
+
   ncclComm_t comm_ = nullptr;
   int exceptions_;  // uncaught exceptions at construction
   device::OwnedStream stream_;
   device::Event ready_, done_;
-  bool is_awaited_ = false;
+  bool is_in_flight_ = false;  // work queued now might not see the messages
 };
 
 /// Returns a name for the selected GPU that is unique across hosts.

@@ -79,6 +79,7 @@ class Event {
   void record(Stream stream);
   void hold(Stream stream);            ///< makes `stream` wait for this event
   void wait();                         ///< blocks the host
+  bool has_completed();                ///< never blocks
   double seconds_since(Event& start);  ///< both events must have completed
 
  private:

@@ -201,6 +201,12 @@ void Event::wait() {
   const HostWait waiting;
   CUDA_CALL(cudaEventSynchronize(event_));
 }
+bool Event::has_completed() {
+  const cudaError_t state = cudaEventQuery(event_);
+  if (state == cudaErrorNotReady) (void)cudaGetLastError();  // the check of the next launch must not see it
+  else if (state != cudaSuccess) cuda_failed("cudaEventQuery", state, __FILE__, __LINE__);
+  return state == cudaSuccess;
+}
 double Event::seconds_since(Event& start) {
   float milliseconds = 0;
   CUDA_CALL(cudaEventElapsedTime(&milliseconds, start.event_, event_));
