@@ -80,6 +80,10 @@ class Case:
         self.stem = self.stem or file_names.stem(self.name, self.config)
 
     @property
+    def on_device(self):
+        return self.config.get("device") == "cuda"
+
+    @property
     def ranks(self):
         """The rank count, or None if the sweep does not set it. The same goes for `nodes`."""
         return int(self.config["ranks"]) if "ranks" in self.config else None

@@ -40,6 +40,26 @@ def cores():
     return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), max(allocated, default=math.inf))))
 
 
+_COUNT_GPUS = """import ctypes
+driver, count = ctypes.CDLL("libcuda.so.1"), ctypes.c_int()
+driver.cuInit(0) or driver.cuDeviceGetCount(ctypes.byref(count))
+print("GPUs:", count.value)"""
+
+
+def gpus():
+    """Counts the GPUs that a rank will see. Asks the driver, which unlike nvidia-smi applies CUDA_VISIBLE_DEVICES.
+
+    A subprocess does this, because CUDA would keep its threads and device files for the life of this one.
+    """
+    found = re.search(r"^GPUs: (\d+)$", _output(sys.executable, "-IS", "-c", _COUNT_GPUS), re.M)
+    return int(found[1]) if found else 0
+
+
+def default_ranks(on_device, threads=1):
+    """One rank per GPU, or on the host per `threads` cores. At least one, which then reports a missing GPU."""
+    return max(1, gpus() if on_device else cores() // threads)
+
+
 def _physical_cores(cpus):
     """The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI."""
     if levels := [int(count) for count in re.findall(r":([1-9]\d*)", os.environ.get("HWLOC_SYNTHETIC", ""))]:
@@ -219,15 +239,18 @@ PLACES = ("OMPI_MCA_orte_tmpdir_base", "OMPI_MCA_btl_vader_backing_directory", "
           "OMPI_MCA_btl_sm_backing_directory")
 
 
-def environment():
+def environment(on_device=False):
     """Returns an MPI environment that keeps the user's and the cluster's settings. Processes started with it never outlive this one."""
     values = {}
     if _is_one_host():
-        values["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
+        if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
+            values["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
         values["OMPI_MCA_btl"] = "^tcp,ofi,openib,uct"  # shared memory suffices; probing networks takes a second, and Open MPI 5 warns
         values["OMPI_MCA_btl_vader_single_copy_mechanism"] = "none"  # many containers forbid it, causing a warning per message
         if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait forever for the cores that this step holds
             values.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
+        if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
+            values["OMPI_MCA_plm"] = "isolated"
         if not all(name in os.environ for name in PLACES):
             values.update(dict.fromkeys(PLACES, process_folder("/dev/shm")))
     elif (base := temporary_base("/dev/shm", "/tmp")) != "/dev/shm":  # other hosts lack this process's folder
@@ -306,10 +329,10 @@ def suspend(process):
     send_signal(signal.SIGCONT, members)
 
 
-def run(command, quiet=False):
+def run(command, quiet=False, on_device=False):
     """Runs a program, stops any processes that it leaves behind, and returns its exit code."""
     sys.stdout.flush()
-    process = subprocess.Popen([str(part) for part in command], env=environment(), stdin=subprocess.DEVNULL,
+    process = subprocess.Popen([str(part) for part in command], env=environment(on_device), stdin=subprocess.DEVNULL,
                                stdout=subprocess.DEVNULL if quiet else None, start_new_session=True)
     try:
         return process.wait()

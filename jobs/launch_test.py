@@ -1,9 +1,11 @@
-"""Tests launching "bin/train" with hardware threads, taskset, Slurm allocations, CPU quotas and a small /dev/shm."""
+"""Tests launching "bin/train" with hardware threads, taskset, Slurm allocations, CPU quotas, GPUs and a small /dev/shm."""
 
 import math
 import os
+import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -17,6 +19,11 @@ from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, words
 
 CPUS = sorted(os.sched_getaffinity(0))
 ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}
+FAKE_DRIVER = """#include <stdlib.h>
+#include <string.h>
+int cuInit(unsigned flags) { return *getenv("CUDA_VISIBLE_DEVICES") ? 0 : 100; }
+int cuDeviceGetCount(int* count) { return *count = strlen(getenv("CUDA_VISIBLE_DEVICES")) / 2 + 1, 0; }
+"""
 
 
 class Machines(FolderTest):
@@ -88,6 +95,36 @@ class Machines(FolderTest):
         for name in ("mpirun", "mpiexec", "mpirun.openmpi"):
             write_file(self.folder / name, "#!/bin/sh\necho 'mpirun (Open MPI) 9.0.0'; exit 1\n", executable=True)
         self.train(PATH=f"{self.folder}:{os.environ['PATH']}")
+
+    def test_one_host_needs_no_ssh(self):
+        (path := self.folder / "bin").mkdir()
+        for name in filter(shutil.which, ("python3", "ldd", "orted", "prte")):
+            (path / name).symlink_to(sys.executable if name == "python3" else shutil.which(name))
+        self.train("--ranks", "2", PATH=str(path))
+        alone = subprocess.run([TRAIN, *words(SMALL), "--out", self.folder / "x.h5"], env=os.environ | {"PATH": str(path)},
+                               capture_output=True, text=True, timeout=SECONDS)
+        self.assertEqual(alone.returncode, 0, alone.stderr)
+
+    def test_device_runs_take_a_rank_per_gpu_and_may_use_ucx(self):
+        subprocess.run([os.environ.get("CC", "gcc"), "-shared", "-fPIC", "-xc", "-", "-o", self.folder / "libcuda.so.1"],
+                       input=FAKE_DRIVER, text=True, check=True)
+        write_file(self.folder / "mpirun", '#!/bin/sh\necho "$2 ${OMPI_MCA_pml:-any}" >"$0.seen"\n', executable=True)
+        write_file(self.folder / "gpu.toml", 'name = "gpu"\nreason = "ranks"\n[[grid]]\ndevice = ["cuda"]\n')
+        environment = {name: value for name, value in os.environ.items() if name != "OMPI_MCA_pml"}
+        environment.update(MPIRUN=shlex.quote(str(self.folder / "mpirun")),
+                           LD_LIBRARY_PATH=f"{self.folder}:{os.environ.get('LD_LIBRARY_PATH', '')}")
+
+        def launched(visible, script, *options):
+            subprocess.run([sys.executable, ROOT / "jobs" / script, "--build", TRAIN.parents[1], *options], capture_output=True,
+                           env=environment | {"CUDA_VISIBLE_DEVICES": visible}, timeout=SECONDS)
+            return (self.folder / "mpirun.seen").read_text().strip()
+
+        self.assertEqual(launched("0,2,5", "train", "--device", "cuda"), "3 any")
+        self.assertEqual(launched("", "train", "--device", "cuda"), "1 any")
+        self.assertEqual(launched("0,1,2,3,4", "train", "--device=cuda", "--workers", "4"), "4 any")
+        self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, launch.cores())} ob1")
+        self.assertEqual(launched("0,1,2,3,4", "sweep.py", "run", self.folder / "gpu.toml", "--results", self.folder), "5 any")
+        self.assertEqual(launched("0,2,5", "bench_comm.py", "--memory", "host,device"), "3 any")
 
 
 class Choices(unittest.TestCase):

@@ -100,7 +100,7 @@ def shape(case, cluster, ranks):
 def capacity(case, cluster, nodes, ranks):
     """The number of cases like this one, with `ranks` ranks on each of `nodes` nodes, that one job can run side by side."""
     measures_time = sweep_file.variant(case.config)
-    unknown_gpus = case.config.get("device") == "cuda" and not cluster["gpus-per-rank"]
+    unknown_gpus = case.on_device and not cluster["gpus-per-rank"]
     if nodes > 1 or measures_time or unknown_gpus or fixed_amount(cluster):
         return 1
     by_memory = cluster["gb-per-node"] // (cluster["gb-per-case"] or 1)

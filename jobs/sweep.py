@@ -97,10 +97,10 @@ class Display:
 class Running:
     """The process, log and latest output of a started case. Errors in writing the log are ignored."""
 
-    def __init__(self, command, log):
+    def __init__(self, command, log, on_device):
         self.started, self.line, self.message = time.monotonic(), "", ""
         self.log = open(log, "ab", buffering=0)
-        self.process = subprocess.Popen(command, cwd=sweep_file.WORK, env=launch.environment(), stdin=subprocess.DEVNULL,
+        self.process = subprocess.Popen(command, cwd=sweep_file.WORK, env=launch.environment(on_device), stdin=subprocess.DEVNULL,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
         self.mark(f"start pid {self.process.pid} on {socket.gethostname()} in {case_state.pid_space()}: {shlex.join(command)}")
         self.reader = threading.Thread(target=self._read, daemon=True)
@@ -150,7 +150,7 @@ class Runner:
 
     def command(self, case):
         program = case.program(self.folder) + (["--if-changed", "restart"] if self.may_rerun(case.name) else [])
-        ranks = case.ranks or min(self.sweep.ranks or launch.cores(), int(case.config["workers"]))
+        ranks = case.ranks or min(self.sweep.ranks or launch.default_ranks(case.on_device), int(case.config["workers"]))
         return launch.find_launcher(case.train).start(program, ranks, bind=ranks >= launch.cores())
 
     def is_due(self, found):
@@ -174,7 +174,7 @@ class Runner:
         try:
             if found.complete:
                 archive(found.run.path)
-            running = Running(self.command(case), log)
+            running = Running(self.command(case), log, case.on_device)
         except OSError as error:
             return result_table.Case(case.config, case.text, "FAILED", reason=f"{error.filename}: {error.strerror}")
         timed_out = False
@@ -311,7 +311,7 @@ def main():
     parser = argparse.ArgumentParser(prog="sweep", description="Run a sweep, show its progress or list its cases.")
     parser.add_argument("verb", choices=["run", "status", "list"])
     parser.add_argument("file", help="sweep file, see jobs/sweeps.md")
-    parser.add_argument("--ranks", type=positive, help="default ranks per case, at most its workers [from the file, else all cores]")
+    parser.add_argument("--ranks", type=positive, help="default ranks per case, at most its workers [from the file, else cores or GPUs]")
     parser.add_argument("--timeout", type=float, help="time limit per case in seconds [from the file, else none]")
     parser.add_argument("--only", default="", metavar="REGEX", help="select cases by their case string")
     parser.add_argument("--again", metavar="all|REGEX", help="rerun the matching cases if their results are outdated")
