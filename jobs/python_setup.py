@@ -26,7 +26,7 @@ from importlib import metadata, util
 import torch
 site = sysconfig.get_path("purelib")
 is_managed = sys.prefix == sys.base_prefix and os.path.exists(sysconfig.get_path("stdlib") + "/EXTERNALLY-MANAGED")
-needed = ["numpy", "pandas", "h5py", "cloudpickle"] + ["tomli"] * (sys.version_info < (3, 11))
+needed = ["numpy", "pandas", "cloudpickle"]
 print(json.dumps(dict(
     executable=sys.executable, torch=torch.__version__, site=site, path=sys.path[1:], has_pip=bool(util.find_spec("pip")),
     may_change=os.access(site, os.W_OK) and not is_managed, missing=[name for name in needed if not util.find_spec(name)],
@@ -56,7 +56,7 @@ def output(*command, text=None):
 
 def build_cuda_stub(site):
     """Builds a stub for the 2 GB of NVIDIA libraries that PyPI's x86-64 PyTorch links but never calls on a CPU. Every function of the
-    stub returns 100, CUDA's code for "no device"."""
+    stub returns 100, CUDA's code for "no device", or that error's text."""
     names, libraries = {}, set()
     for library in (site / "torch/lib").glob("*.so"):
         for symbol in output("nm", "-D", "--undefined-only", library).split():
@@ -70,7 +70,9 @@ def build_cuda_stub(site):
     folder.mkdir(parents=True)
     versions = folder / "versions"
     versions.write_text("".join(f"{version} {{ global: {'; '.join(sorted(of))}; }};\n" for version, of in names.items() if version))
-    source = "".join(f"int {name}(void) {{ return 100; }}\n" for name in sorted(set().union(*names.values())))
+    returns_text = re.compile(r"(?!cuGet)\w+GetError(String|Name)$")
+    source = "".join(f'const char* {name}(void) {{ return "no CUDA device"; }}\n' if returns_text.match(name)
+                     else f"int {name}(void) {{ return 100; }}\n" for name in sorted(set().union(*names.values())))
     output(os.environ.get("CC", "gcc"), "-w", "-fno-builtin", "-shared", "-fPIC", f"-Wl,--version-script={versions}",
            "-o", folder / "none.so", "-x", "c", "-", text=source)
     for name in libraries:
