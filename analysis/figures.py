@@ -68,8 +68,9 @@ def _curves(grid, across, up, x_label, y_label, band=None, log_x=False, log_y=Fa
         axis.set_title(skew + (f"\n{workers} workers" if len({n for _, n in drawn}) > 1 else ""))
         if number % columns == 0:
             axis.set_ylabel(y_label)
+    is_negative = any(y.min() < 0 for lines in drawn.values() for _, _, y, _ in lines)
     for name, log in (("x", log_x), ("y", log_y)):
-        axes[0].set(**{f"{name}scale": "log"} if log else {f"{name}lim": (0, None)})
+        axes[0].set(**{f"{name}scale": "log"} if log else {f"{name}lim": (None if name == "y" and is_negative else 0, None)})
         if log:
             log_ticks(getattr(axes[0], f"{name}axis"))
     if not log_x:
@@ -119,12 +120,22 @@ def _time_caption(grid):
     return "wall time without evaluation." + (" Some runs had more ranks than cores, so their times are unreliable." if unreliable else "")
 
 
-def loss_against_epochs(grid):
-    """For tasks without classes only."""
+def _loss_against(grid, title, across, x_label, **more):
+    """For tasks without classes only. The axis is logarithmic unless a loss is negative, as a log-likelihood may be."""
     if not grid.without_classes():
         return None
-    figure = _curves(grid, _epoch, lambda run: run.rows["loss_of_average"], "epochs", "loss of the averaged model", log_y=True)
-    return figure and (figure, "Loss against epochs", "Loss of the averaged model.")
+    is_negative = any((case.run.rows["loss_of_average"] < 0).any() for case in grid.cases if case.run)
+    figure = _curves(grid, across, lambda run: run.rows["loss_of_average"], x_label, "loss of the averaged model", log_y=not is_negative,
+                     **more)
+    return figure and (figure, f"Loss against {title}", "Loss of the averaged model.")
+
+
+def loss_against_epochs(grid):
+    return _loss_against(grid, "epochs", _epoch, "epochs")
+
+
+def loss_against_payload(grid):
+    return _loss_against(grid, "bytes", lambda run: run.payload_per_worker() / 1e6, "payload sent per worker (MB)", log_x=True)
 
 
 def consensus_against_epochs(grid):
@@ -239,6 +250,7 @@ FIGURES = {
     "accuracy_against_payload": accuracy_against_payload,
     "accuracy_against_seconds": accuracy_against_seconds,
     "loss_against_epochs": loss_against_epochs,
+    "loss_against_payload": loss_against_payload,
     "consensus_against_epochs": consensus_against_epochs,
     "scaling": scaling,
     "speed_up": speed_up_figure.figure,

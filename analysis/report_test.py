@@ -161,6 +161,15 @@ class ReportTest(ExampleRuns):
         _, printed, _ = self.report({}, {"skew": "label:100"})
         self.assertIn("diverged", printed)
 
+    def test_pytorch_tasks_without_accuracy_are_reported_by_their_loss(self):
+        cases = [{"dataset": "own", "model": task, "task": task, "skew": skew} for task, skew in (("a.py@1", "iid"), ("b.py@2", "label:9"))]
+        for options in cases:
+            self.write([[NAN, NAN]] * 2, options, loss_of_average=[-1, -2.5])
+        _, printed, text = self.report(*cases)
+        self.assertRegex(printed, r"\na\.py@1 +-2\.5 ")
+        self.assertNotIn("missing", printed)
+        self.assertIn("Loss against bytes", text)
+
     def test_a_missing_sweep_file_ends_with_one_sentence(self):
         errors = io.StringIO()
         with contextlib.redirect_stderr(errors):

@@ -218,7 +218,7 @@ def _further_row_options(cases):
     for case in cases:
         for key, value in case.options.items():
             values.setdefault(key, set()).add(value)
-    known = {*ROW_OPTIONS, "skew", "seed", *NOT_PART_OF_A_CASE}
+    known = {*ROW_OPTIONS, "skew", "seed", "task", *NOT_PART_OF_A_CASE}  # `model` names the task too
     further = sorted(key for key, found in values.items() if len(found) > 1 and key not in known)
     return [key for key in further if key != "lr" or not _rates_are_tuned(cases, further)]
 

@@ -12,6 +12,8 @@ def summary(grid, brief=False):
     """Describes the accuracy that each series loses from the weakest to the strongest skew. `brief` gives a single sentence."""
     if len(grid.skews) < 2:
         return "All cases have the same skew, so its effect cannot be measured."
+    if grid.without_classes():
+        return "The task has no accuracy, so the table compares losses."
     even, uneven = grid.skews[0], grid.skews[-1]
     drops, diverged, unknown = [], [], []
     for row, label in series_labels(grid).items():

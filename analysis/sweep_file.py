@@ -316,6 +316,9 @@ class SweepFile:
             if isinstance(answer, SweepError):
                 raise SweepError(f"{answer} (in {' '.join(arguments(options))})")
             text, build_hash, config = answer
+            if "task" in config:  # with the digits, the driver rejects a file that is edited while its case waits
+                name = "task" if options.get("task") else "model"
+                options[name] = os.path.join(os.path.dirname(re.split(r"\.py[@:]", options[name])[0]), config["task"])
             self._check_launch(stated, int(config["workers"]))
             setting = dict(self.table.get("mpi", {}).get(stated.get("mpi"), {}))
             build, launcher = WORK / setting.pop("build") if "build" in setting else home, setting.pop("launcher", "")

@@ -89,6 +89,8 @@ def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
 def heading(sweep, options=HEADING_OPTIONS):
     """Returns two unwrapped lines: the sweep's settings and the count of its cases by state."""
     constant = result_table.Grid(sweep.cases).constant_options()
+    if constant.get("norm") == "own":  # a PyTorch task initialises its model, and may bring its data
+        constant = {key: value for key, value in constant.items() if key != "init" and value != "own"}
     parts = [constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}" for key in options if constant.get(key)]
     tally = result_table.tally(sweep.cases) or "no results yet"
     return sweep.name + (": " + ", ".join(parts) if parts else ""), f"{len(sweep.cases)} cases: {tally}"

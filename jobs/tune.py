@@ -1,7 +1,8 @@
 """Tunes the learning rates of a sweep with a [tune] table and writes FILE.rates.toml: python jobs/tune.py FILE.toml
 
-The best rate gives the highest final accuracy of the mean worker or, on quadratics, the fewest steps to the target. A diverged run
-ranks last, and ties go to the smaller rate. jobs/sweeps.md describes the search.
+The best rate gives the highest final accuracy of the mean worker or, on quadratics, the fewest steps to the target. Other tasks without
+an accuracy compare the averaged model's loss. A diverged run ranks last, and ties go to the smaller rate.
+jobs/sweeps.md describes the search.
 """
 
 import argparse
@@ -54,6 +55,9 @@ def quality(found):
         return (-math.inf,), "diverged"
     if not math.isnan(steps):  # runs that miss the target rank by their final loss
         return (-steps, 0 if math.isfinite(steps) else -found.run.rows["loss_of_average"][-1]), f"{steps:g} steps"
+    if result_table.Grid([found]).without_classes():
+        loss = found.run.rows["loss_of_average"][-1]
+        return (-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}"
     accuracy = found.numbers("mean")
     return (-math.inf if math.isnan(accuracy) else accuracy,), f"{accuracy:.2f} %"
 

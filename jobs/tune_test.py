@@ -6,10 +6,19 @@ import signal
 import unittest
 
 from analysis import sweep_file
+from analysis.example_results import ExampleRuns
 from jobs import tune
 from jobs.sweep_test import FakeDriver
 
 TUNE = '[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n'
+
+
+class QualityTest(ExampleRuns):
+    def test_without_accuracy_the_lowest_loss_wins(self):
+        losses = {"0.1": math.nan, "0.2": 3, "0.4": 1, "0.8": 2}
+        for rate, loss in losses.items():
+            self.write([[math.nan] * 2] * 2, {"lr": rate}, loss_of_average=[9, loss])
+        self.assertEqual(max(map(tune.quality, self.sweep().cases)), ((-1,), "loss 1"))
 
 
 class SearchTest(unittest.TestCase):
