@@ -93,8 +93,10 @@ venv:
 python: venv ## set up PyTorch for --task; PYTHON=PATH uses your own
 	PYTHONPATH=$(call quote,$(PYTHONPATH)) $(PYTHON) -Em jobs.python_setup --build $(BUILD) --python=$(call quote,$(TASK_PYTHON))
 
+# A build for other processors shares the interpreter of the build folder PYTHON_OF.
 $(BUILD)/bin/python: always
-	$(PYTHON) -m jobs.python_setup --build $(BUILD) --for-tests
+	mkdir -p $(@D)
+	$(if $(PYTHON_OF),ln -sfr $(PYTHON_OF)/bin/python $@,$(PYTHON) -m jobs.python_setup --build $(BUILD) --for-tests)
 
 driver:
 	$(call set_up,gtest benchmark tools $(if $(filter run,$(MAKECMDGOALS)),,fashion_mnist))
@@ -137,7 +139,8 @@ slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	$(call set_up,gtest benchmark tools fashion_mnist)
 	+$(PARALLEL_MAKE) $(BUILD)/bin/train
 	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' $(call quote,$(CLUSTER))); \
-	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train
+	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train \
+	  $(if $(wildcard $(BUILD)/bin/python),PYTHON_OF=$(BUILD) $(BUILD)-$$march/bin/python)
 	$(PYTHON) -m jobs.slurm $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
 
 tune: driver ## choose the learning rates of SWEEP

@@ -35,12 +35,15 @@ for name in skewbench "${@/#/skewbench-}"; do
 done
 
 mkdir -p "$staged"/build/{bin,share/datasets}
-tar -c --exclude=__pycache__ --exclude='*_test.py' LICENSE README.md analysis jobs partitions/*.{py,md} bench/kernels/shapes \
+tar -c --exclude=__pycache__ --exclude='*_test.py' LICENSE README.md analysis jobs partitions/*.{py,md} bench/kernels/shapes bench/python \
   kernels/base/version.h results/{campaign,published,summaries,*.md} | tar -x --no-same-owner -C "$staged"
 cp "${@/#/$build/bin/}" "$staged/build/bin"
 [ ! -d "$build/share/datasets" ] || cp -RL "$build/share/datasets" "$staged/build/share"
 tar -c -C "$build" --exclude={__pycache__,'nvidia*','clang_format*','reframe*'} venv | tar -x --no-same-owner -C "$staged/build"
-find "$staged/build/venv/bin" -mindepth 1 ! -name 'python*' -delete  # these scripts name the build folder
+for environment in pytorch overlay; do  # that of PyTorch tasks, if `make python` made it
+  ! grep -qsF "\$build/$environment/" "$staged/build/bin/python" || cp -RH "$build/$environment" "$staged/build"
+done
+find "$staged"/build/*/bin -mindepth 1 ! -name 'python*' -delete  # these scripts name the build folder
 "$staged/build/venv/bin/python" -m compileall -qq -s "$staged" "$staged" || true  # only saves time at start
 (cd "$staged" && find . ! -type d -print0 >manifest)
 chmod -R a+rX "$staged"
