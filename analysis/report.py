@@ -7,11 +7,10 @@ The report of an incomplete sweep covers the available results and lists the mis
 """
 
 import argparse
-import csv
 import signal
 import sys
 
-from analysis import figures, layout, report_html, result_table, results_file, summary, sweep_file, table
+from analysis import evaluations, figures, layout, report_html, result_table, summary, sweep_file, table
 
 
 def main(arguments=None):
@@ -46,32 +45,13 @@ def report(sweep, target=None, last=1, metric="mean", clock=None):
     page = sweep.folder / "report.html"
     text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), paragraph, drawn)
     page.write_text(text, encoding="utf-8", errors="surrogateescape")
-    write_csv(sweep.cases, sweep.folder / "evaluations.csv")
+    evaluations.write_csv(sweep.cases, sweep.folder / "evaluations.csv")
     if drawn:
         print(f"figure:  {drawn[0].svg.with_suffix('.png')} (also .svg, .pdf)")
     print(f"numbers: {sweep.folder / 'evaluations.csv'}")
     print(f"report:  {page}")
     if sweep.next:
         print(f"next:    {sweep.next}")
-
-
-def write_csv(cases, path):
-    """Writes one row per run and evaluation. analysis/metrics.md describes the columns."""
-    options = sorted({key for case in cases for key in case.options} - result_table.NOT_PART_OF_A_CASE)
-    recorded = sorted({name for case in cases if case.run for name in case.run.recorded} - {results_file.CLOCK})
-    with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
-        writer = csv.writer(file)
-        writer.writerow(["case", "state", *options, *results_file.COLUMNS, "accuracy_worst", "seconds_training", results_file.CLOCK,
-                         *recorded])
-        for case in cases:
-            if case.run is None:
-                continue
-            columns = [values if values.ndim == 1 else values.mean(axis=1) for values in case.run.rows.values()]
-            columns += [case.run.accuracy_percent("worst") / 100, case.run.seconds(), case.run.seconds("virtual")]
-            columns += [case.run.recorded[name].mean(axis=1) if name in case.run.recorded else [""] * case.run.evaluations
-                        for name in recorded]
-            which = [case.case, case.state, *(case.options.get(key, "") for key in options)]
-            writer.writerows([*which, *numbers] for numbers in zip(*columns))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,123 @@
+"""Turns a function or TorchTask of the running interpreter into a file for --task.
+
+The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest of the task. The
+pickle's own bytes would not do: they contain addresses, line numbers and the names of notebook cells.
+"""
+
+import ctypes
+import hashlib
+import linecache
+import marshal
+import pickle
+import re
+import sys
+import sysconfig
+import types
+from pathlib import Path
+
+from . import Error
+
+try:
+    import cloudpickle
+    import torch
+except ImportError as error:
+    raise Error(f"{sys.executable} has no {error.name}, which a task needs; see `make python` in bench/python/api.md") from None
+
+from .torch_task import TorchTask
+
+_FILE = """# Written by skewbench.train for the task with the digest {digest}.
+from skewbench import pickled_task
+
+task = pickled_task.load(__file__)
+"""
+_CODE_FIELDS = ("code", "consts", "names", "varnames", "freevars", "cellvars", "argcount", "kwonlyargcount", "exceptiontable")
+# Entries of pickled functions and classes that depend on where they were defined, or on what ran before.
+_INCIDENTAL = {"__firstlineno__", "__slotnames__", "_cloudpickle_submodules", "_abc_impl"}
+
+
+def write(task, folder):
+    """Writes NAME.py and NAME.pickle into `folder`, and returns the former. Raises Error if the task cannot be pickled."""
+    if isinstance(task, torch.nn.Module) or not (isinstance(task, TorchTask) or callable(task)):
+        raise Error(f"task= must be a function, a TorchTask or a file name, but has the type {type(task).__name__}")
+    named = task.model if isinstance(task, TorchTask) else getattr(task, "func", task)  # functools.partial
+    name = re.sub(r"\W", "", getattr(named, "__name__", type(named).__name__), flags=re.ASCII) or "task"
+    path = folder / f"{name}.py"
+    try:
+        with open(path.with_suffix(".pickle"), "wb") as file:
+            pickle.dump(sys.path, file)
+            _Pickler(file).dump(task)
+        path.write_text(_FILE.format(digest=digest(task)))
+    except OSError as error:
+        raise Error(f"cannot write the task to {folder}: {error.strerror}") from None
+    except Exception as error:  # an object's own __reduce__ may raise anything
+        raise Error(f"the task cannot be sent to the ranks ({error}); create that object inside task(data)") from None
+    return path
+
+
+def load(path):
+    """Returns the function task(data) of a file from write(). Imports are resolved as in the process that wrote it."""
+    with open(Path(path).with_suffix(".pickle"), "rb") as file:
+        sys.path[:] = pickle.load(file)
+        task = pickle.load(file)
+    return (lambda data: task) if isinstance(task, TorchTask) else task
+
+
+class _Pickler(cloudpickle.CloudPickler):
+    """Sends code with its file name and source, so that tracebacks can quote a notebook's cells."""
+
+    def reducer_override(self, value):
+        if isinstance(value, types.CodeType):
+            return _load_code, (marshal.dumps(value), linecache.getlines(value.co_filename))
+        return super().reducer_override(value)
+
+
+def _load_code(marshalled, lines):
+    code = marshal.loads(marshalled)
+    linecache.cache[code.co_filename] = (0, None, lines, code.co_filename)  # an entry without a time never expires
+    return code
+
+
+def digest(value):
+    """Returns hex digits of the code and values that `value` refers to, including the source of modules that are not installed."""
+    state = hashlib.sha256()
+    _Describer(types.SimpleNamespace(write=state.update), protocol=4).dump(value)
+    return state.hexdigest()
+
+
+def _users_source(module):
+    """Returns the content of a module's file, or b"" for the main script and for libraries."""
+    file = getattr(module, "__file__", None) or ""
+    is_library = re.search("/(site|dist)-packages/", file) or file.startswith((sysconfig.get_path("stdlib"), str(Path(__file__).parent)))
+    return b"" if is_library or not Path(file).is_file() or module.__name__ == "__main__" else Path(file).read_bytes()
+
+
+class _Describer(cloudpickle.CloudPickler):
+    """Visits what cloudpickle would, but writes the same bytes for equal tasks in any process. They cannot be unpickled."""
+
+    def persistent_id(self, value):
+        if type(value) is str:  # pickle abbreviates repeated objects, and whether equal strings are one object is chance
+            return f"str {value!a}".encode()
+        if type(value) in (set, frozenset):
+            return sorted(map(digest, value))
+        if isinstance(value, types.CodeType):
+            fields = [getattr(value, f"co_{name}", None) for name in _CODE_FIELDS]
+            return [[digest(part) for part in field] if isinstance(field, tuple) else repr(field) for field in fields]
+        return None
+
+    def reducer_override(self, value):
+        if isinstance(value, (torch.TypedStorage, torch.UntypedStorage)):
+            storage = getattr(value, "_untyped_storage", value).cpu()
+            content = (ctypes.c_char * storage.nbytes()).from_address(storage.data_ptr())
+            return tuple, (str(getattr(value, "dtype", "")), hashlib.sha256(content).hexdigest())
+        if isinstance(value, types.ModuleType):
+            return tuple, (value.__name__, _users_source(value))
+        reduced = super().reducer_override(value)
+        if not isinstance(value, (type, types.FunctionType)):
+            return reduced
+        if reduced is NotImplemented:  # pickled by name
+            source = _users_source(sys.modules.get(value.__module__))
+            return (tuple, (value.__qualname__, source)) if source else reduced
+        if len(reduced) < 3:
+            return reduced
+        state = [[(key, part[key]) for key in sorted(part.keys() - _INCIDENTAL)] for part in reduced[2]]
+        return tuple, (value.__name__, value.__bases__ if isinstance(value, type) else value.__code__), state
