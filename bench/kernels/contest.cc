@@ -67,7 +67,8 @@ Contestant& Contest::add_onednn(const std::string& idea, std::function<void(cons
 
 Contestant& Contest::on_device(int version, const std::string& idea) {
   contestants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", idea});
-  if (idea == "tf32") contestants.back().tolerance_factor = kPlainTf32;
+  if (idea == "cudnn_tf32") contestants.back().version = "tf32";
+  if (idea == "tf32" || idea == "cudnn_tf32") contestants.back().tolerance_factor = kPlainTf32;
   return contestants.back();
 }
 

@@ -107,6 +107,8 @@ struct Contests {
     };
     const auto versions = versions_of(sizes);
     if (versions.vendor()) add_version(*versions.vendor());
+    if constexpr (requires { tf32_vendor_of(sizes); })
+      if (const auto* tf32 = tf32_vendor_of(sizes)) add_version(*tf32);
     for (const auto& version : versions) add_version(version);
     return contest;
   }

@@ -122,7 +122,8 @@ void Table::print(const Row& row, const std::string& contest) {
     fmt::print("{:26} {}\n", "#", columns);
     columns_ = columns;
   }
-  const std::string label = row.name.substr(contest.size() + 1);
+  std::string label = row.name.substr(contest.size() + 1);
+  if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
   fmt::print("{:<6} {:<19} {}\n", row.verdict, label, !has_passed ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
   std::fflush(stdout);
 }

@@ -43,14 +43,15 @@ def occupancy_of(kernel, gpus, launches):
 
 
 def resource_rows(kernels, gpus, launches):
-    yield ("kernel", "arch", "regs", "spill", "stack", "smem", "threads", "occup.", "by", "instr.", "loads", "stores", "tensor", "")
-    yield ("", "", "", "[B]", "[B]", "[B]", "", "[%]", "", "", "[n x B]", "[n x B]", "", "")
+    yield ("kernel", "arch", "regs", "spill", "stack", "smem", "threads", "occup.", "by", "slots", "instr.", "loads", "stores", "tensor",
+           "")
+    yield ("", "", "", "[B]", "[B]", "[B]", "", "[%]", "", "/step", "", "[n x B]", "[n x B]", "", "")
     for kernel in sorted(kernels, key=lambda kernel: (kernel.folder, kernel.name, kernel.architecture)):
         usage, found = kernel.usage, occupancy_of(kernel, gpus, launches)
         threads, dynamic, occupancy = found or (0, 0, None)
         tensor = " ".join(f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}" for opcode, number in kernel.code.tensor.items())
         machine = (usage.registers, usage.spill_stores + usage.spill_loads, usage.stack, usage.shared + dynamic, threads or "?",
-                   f"{100 * occupancy.share:.0f}" if occupancy else "?", occupancy.limit if occupancy else "")
+                   f"{100 * occupancy.share:.0f}" if occupancy else "?", occupancy.limit if occupancy else "", kernel.code.slots or "-")
         yield (kernel.name, kernel.architecture, *(machine if kernel.architecture != cuda_resources.PTX else ("",) * len(machine)),
                kernel.code.instructions, cuda_resources.histogram(kernel.loop_loads),
                cuda_resources.histogram(kernel.loop_stores), tensor or "-", "NOT AS EXPECTED" if kernel.problems else "ok")

@@ -114,6 +114,13 @@ class ReadersTest(FolderTest):
         text = "\n".join(line if line.startswith((" ", ".L")) else f"        /*{16 * i:04x}*/ {line}" for i, line in enumerate(lines))
         self.assertEqual(sass.summarise(sass.parse(text)["_Z1hPf"]).loop_loads, Counter({16: 1, 4: 1}))
 
+    def test_a_step_takes_the_wide_copies_and_skips_the_narrow_ones(self):
+        lines = [".L_x_0:", "BAR.SYNC", "@P0 BRA `(.L_x_2)", "@P1 BRA `(.L_x_1)", "IMAD", "IMAD", "LDGSTS.E.128", "BRA `(.L_x_2)",
+                 ".L_x_1:", "LDGSTS.E", "@P2 BRA `(.L_x_1)", ".L_x_2:", "FFMA", "FFMA", "@P3 BRA `(.L_x_0)", "EXIT"]
+        text = ".section .text.f,\n" + "\n".join(line if line.startswith(".L") else f"/*0*/ {line} ;" for line in lines)
+        self.assertEqual(sass.summarise(sass.parse(text)["f"]).slots, 10)
+        self.assertEqual(sass.summarise(sass.parse(text.replace("FFMA", "FADD"))["f"]).slots, 0)
+
     def test_ptx(self):
         summary = sass.summarise(ptx_text.parse(PTX)["_Z1fPf"])
         self.assertEqual(summary.loop_loads, Counter({16: 2}))
@@ -192,6 +199,8 @@ class RulesTest(FolderTest):
         self.assertIn("1 accesses", self.broken({}, local=1))
         self.assertIn("80 % of the bytes of its global loads", self.broken({"loads": 16}, loop_loads=Counter({16: 4, 4: 4})))
         self.assertIn("0 % of the bytes of its global stores", self.broken({"stores": 16}, stores=Counter({4: 4})))
+        self.assertIn("issues 11 instructions per step, more than 10", self.broken({"slots": 10}, slots=11))
+        self.assertIn("has no unrolled step", self.broken({"slots": 10}))
         self.assertIn("has no global load at all", self.broken({"loads": 16}))
         self.assertIn("no HMMA in a loop: no tensor-core instruction", self.broken({"tensor": "HMMA"}))
         self.assertIn("no HMMA in a loop", self.broken({"tensor": "HMMA"}, tensor=Counter({"HMMA.1688": 2})))

@@ -10,6 +10,7 @@ memory. Further requirements are in kernels/resources.toml. Its headings are glo
     unrolled = true    # the main work is in no loop, so count the accesses of the whole kernel
     tensor = "HMMA"    # this instruction must appear in a loop
     registers = 128    # maximum per thread
+    slots = 700        # maximum instructions that a warp issues in one step of a matrix product (sass.step_slots)
 """
 
 from concurrent.futures import ThreadPoolExecutor
@@ -24,7 +25,8 @@ except ImportError:  # before Python 3.11
     import tomli as tomllib
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
-KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "unrolled": bool, "tensor": str, "registers": int}
+KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "unrolled": bool, "tensor": str, "registers": int,
+        "slots": int}
 CODE_KEYS = set(KEYS) - {"registers"}
 
 
@@ -134,6 +136,8 @@ def check(kernel, table):
     tensor = table.get("tensor")
     if tensor and not (code.loop_tensor and all(opcode.startswith(tensor) for opcode in code.tensor)):
         problems.append(f"has no {tensor} in a loop: {', '.join(code.tensor) or 'no tensor-core instruction'}")
+    if "slots" in table and kernel.architecture != PTX and not 0 < code.slots <= table["slots"]:
+        problems.append(f"issues {code.slots} instructions per step, more than {table['slots']}" if code.slots else "has no unrolled step")
     if usage.registers > table.get("registers", 255):
         problems.append(f"uses {usage.registers} registers, more than {table['registers']}")
     return problems

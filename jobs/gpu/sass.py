@@ -121,14 +121,14 @@ def dominators(edges, entries):
     return found, before
 
 
-def looped(function):
-    """Returns the indices of the instructions that are in a loop."""
+def loops_of(function):
+    """Returns {index of a loop's first instruction: indices of all its instructions}."""
     if not function.instructions:
-        return set()
+        return {}
     after, entries = successors(function)
     firsts, edges, entry_blocks = blocks_of(after, entries)
     dominated_by, before = dominators(edges, entry_blocks)
-    inside = set()
+    loops, ends = {}, firsts[1:] + [len(function.instructions)]
     for block, targets in enumerate(edges):
         for head in targets:
             if dominated_by[block] is None or head not in dominated_by[block] or _is_padding(function, firsts[head]):
@@ -139,9 +139,31 @@ def looped(function):
                 if member not in body:
                     body.add(member)
                     waiting += before[member]
-            inside |= body
-    ends = firsts[1:] + [len(function.instructions)]
-    return {i for block in inside for i in range(firsts[block], ends[block])}
+            loops.setdefault(firsts[head], set()).update(i for member in body for i in range(firsts[member], ends[member]))
+    return loops
+
+
+def step_slots(function, loops):
+    """Returns the instructions that a warp issues in one step of a matrix product with aligned operands, or 0 for other kernels.
+
+    The main loop is the one with asynchronous copies and multiplications, which must be unrolled. A step is the shortest way around it
+    that passes all of its 16-byte copies and multiplications. Predicated instructions take a slot whether or not they execute.
+    """
+    code = function.instructions
+    copies = {i for i, instruction in enumerate(code) if instruction.name == "LDGSTS" and instruction.width == 16}
+    products = {i for i, instruction in enumerate(code) if instruction.name in ("FFMA", *TENSOR)}
+    heads = [head for head, body in loops.items() if body & products]
+    if len(heads) != 1 or not loops[heads[0]] & copies:
+        return 0
+    head, after = heads[0], successors(function)[0]
+    work = (copies | products) & loops[head]
+    reached = {(head, 0)}  # (next instruction, work done)
+    for slots in range(1, len(loops[head]) + 1):
+        reached = {(target, done + (i in work)) for i, done in reached for target in after[i] & loops[head]}
+        if (head, len(work)) in reached:
+            return slots
+        reached = {state for state in reached if state[0] != head}
+    return 0
 
 
 def _is_padding(function, index):
@@ -161,10 +183,12 @@ class Summary:
     generic: int = 0  # accesses through generic addresses
     tensor: Counter = field(default_factory=Counter)  # opcode -> number
     loop_tensor: int = 0
+    slots: int = 0  # see step_slots()
 
 
 def summarise(function):
-    summary, inside = Summary(), looped(function)
+    loops = loops_of(function)
+    summary, inside = Summary(slots=step_slots(function, loops)), set().union(*loops.values())
     for i, instruction in enumerate(function.instructions):
         name = instruction.name
         summary.instructions += name != "NOP"

@@ -78,7 +78,8 @@ struct BasicBackwardInput {
   const T* filter;  ///< [k, r, s, c]
   T* dx;            ///< [n, h, w, c], overwritten
   HostPlan* plan = nullptr;
-  int64_t bytes_read() const { return 4 * (problem.y_size(n) + problem.filter_size()); }
+  bool accumulate = false;  ///< adds the finished gradient to dx instead; run_host() does not support it
+  int64_t bytes_read() const { return 4 * (problem.y_size(n) + problem.filter_size() + (accumulate ? problem.x_size(n) : 0)); }
   int64_t bytes_written() const { return 4 * problem.x_size(n); }
   double flops() const { return problem.flops_forward(n); }
 };
@@ -99,6 +100,11 @@ struct BasicBackwardFilter {
   double flops() const { return problem.flops_forward(n); }
 };
 SKEWBENCH_OPERATION(BackwardFilter, backward_filter_versions);
+
+/// Returns cuDNN with TF32 allowed, or null without cuDNN. The tables' vendor() is held to float32.
+const device::Version<Forward>* tf32_vendor_of(const Forward&);
+const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&);
+const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&);
 
 /// A hand-written CPU convolution. run_host() uses it for the shapes and processors on which it was measured to beat oneDNN.
 struct HostKernel {

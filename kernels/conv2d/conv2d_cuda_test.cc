@@ -30,6 +30,9 @@ const Case kCases[] = {
     {1, {4, 4, 68, 4, 1, 1, 1, 0}},
     {1, {1, 66, 5, 66, 1, 1, 1, 0}},
     {1, {6, 7, 37, 39, 1, 1, 1, 0}},
+    // full tiles of 16 and 32 channels
+    {1, {9, 8, 16, 16, 2, 2, 1, 1}},
+    {1, {9, 8, 32, 32, 1, 2, 1, 0}},
     // split depths (256 or more): forward, input gradient without and with a stride, filter gradient
     {1, {5, 5, 32, 8, 3, 3, 1, 1}},
     {1, {5, 5, 8, 32, 3, 3, 1, 1}},
@@ -80,6 +83,31 @@ const Shapes<Case> kShapes{.all = cases(),
 const bool kAdded[] = {add_tests("Conv2dForward", forward_versions(), kShapes, {&Inputs::x, &Inputs::filter}),
                        add_tests("Conv2dBackwardInput", backward_input_versions(), kShapes, {&Inputs::dy}),
                        add_tests("Conv2dBackwardFilter", backward_filter_versions(), kShapes, {&Inputs::x, &Inputs::dy})};
+
+// 17 splits leave a group of one, and 19 a group of three. 258 need a third level. The second case has two tiles.
+TEST(Conv2dCuda, SplitsAreAddedInATree) {
+  NEEDS_DEVICE();
+  const std::vector<Case> deep = {{17, {8, 16, 1, 3, 1, 1, 1, 0}}, {19, {8, 16, 68, 4, 1, 1, 1, 0}}, {258, {8, 16, 4, 4, 1, 1, 1, 0}}};
+  for (const Case& at : deep) ASSERT_EQ(plan_of<4>(BackwardFilter{at.problem, at.n, nullptr, nullptr, nullptr, nullptr}).splits, at.n);
+  exact_on_integers(device::find_version(backward_filter_versions(), "async_copies"), deep);
+}
+
+// The first case has pixels that no tap reaches. The second is split.
+TEST(Conv2dCuda, InputGradientAccumulates) {
+  NEEDS_DEVICE();
+  for (const Case& at : {Case{2, {5, 5, 3, 8, 1, 1, 2, 0}}, Case{1, {4, 4, 8, 32, 3, 3, 1, 1}}}) {
+    const Inputs in = integers(sizes(at));
+    Array want = reference<BackwardInput>(at, in, {}), of_reference = in.x;
+    for (std::size_t i = 0; i < want.size(); ++i) want[i] += in.x[i];
+    run_ref(BackwardInput{at.problem, at.n, in.dy.data(), in.filter.data(), of_reference.data(), nullptr, true});
+    EXPECT_EQ(of_reference, want);
+    for (const auto& version : backward_input_versions()) {
+      DeviceArray<float> dy(in.dy), filter(in.filter), dx(in.x);
+      test_arrays::run_version(version, "product", BackwardInput{at.problem, at.n, dy.data(), filter.data(), dx.data(), nullptr, true});
+      EXPECT_TRUE(same_numbers(dx.download(), want)) << text(at) << " " << version.idea;
+    }
+  }
+}
 
 TEST(Conv2dCuda, DefaultsAreAccurateAndFallBack) {
   const float x = 0;

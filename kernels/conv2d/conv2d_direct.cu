@@ -78,7 +78,7 @@ __global__ void __launch_bounds__(kBlock)
         for (int k = 0; k < shape.k; ++k) sum = fmaf(of_output[k], of_tap[k * (shape.r * shape.s * shape.c)], sum);
       }
     }
-    a.dx[i] = sum;
+    a.dx[i] = a.accumulate ? a.dx[i] + sum : sum;
   });
 }
 

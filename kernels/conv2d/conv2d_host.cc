@@ -222,6 +222,7 @@ void run_host(const Forward& a) {
 }
 
 void run_host(const BackwardInput& a) {
+  REQUIRE(!a.accumulate, "convolution: the host kernels cannot add an input gradient to dx");
   if (!a.plan) return run_with_temporary_plan(a, false, false);
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem);

@@ -78,7 +78,7 @@ void run_ref(const BasicBackwardInput<T>& a) {
   check(a.problem, a.n);
   std::vector<double> sum(count(a.problem.x_size(a.n)), 0.0);
   for_each_tap(a.problem, a.n, [&](int64_t iy, int64_t jf, int64_t jx) { sum[count(jx)] += double(a.dy[iy]) * double(a.filter[jf]); });
-  std::transform(sum.begin(), sum.end(), a.dx, [](double value) { return T(value); });
+  for (std::size_t i = 0; i < sum.size(); ++i) a.dx[i] = a.accumulate ? a.dx[i] + T(sum[i]) : T(sum[i]);
 }
 
 template <class T>

@@ -8,20 +8,19 @@
 //                    registers and issues 12 loads of 4 values per 128 multiply-adds. 1/8 byte per multiply-add. Loses to v4 because loads
 //                    and arithmetic do not overlap.
 // v4 async_copies    cp.async loads the next step, including padding zeros, into a second buffer during the current step. This needs one
-//                    barrier per step instead of two and hides load latency behind 512 multiply-adds per thread. Bit-identical to v3. The
-//                    default: faster than v1 to v3 by design, but not measured.
-// v5 tf32            v4 on tensor cores, with 32 x 32 outputs per warp (kernels/products/tensor_cores.cuh). Operands are rounded to 11
-//                    significant bits for mma.sync, whose documented peak is 7 (H100) to 8 (A100) times that of the FMA units. The error is
-//                    up to (2^-10 + 2^-22) x the sum of magnitudes, plus that of the float additions. Never the default, as it gives three
-//                    decimal digits instead of seven.
-// v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product: low x high, high x low, high x high. A third
-//                    of v5's rate is still about 2.5 times that of the FMA units. A product's relative error is at most 3 x 2^-22. Tensor
-//                    cores sum steps of 16 terms, which are accumulated in float with round-to-nearest. An infinity gives NaN. Not the
-//                    default until GPU timings show where it wins.
+//                    barrier per step instead of two and hides load latency behind the arithmetic. Layers with at most 16 or 32 channels
+//                    get a tile of that width, with 4 x 4 outputs per thread. Bit-identical to v3 if the depth is split alike. The default:
+//                    faster than v1 to v3 by design, but not measured.
+// v5 tf32            v4 on tensor cores (kernels/products/tensor_cores.cuh), which truncate operands to 11 significant bits. The error is
+//                    up to 2^-9 x the sum of magnitudes, plus that of the float additions. Loads and addresses take most of its issue
+//                    slots (cuda_costs.md), so it cannot reach the tensor cores' peak. Selected by --precision tf32.
+// v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product: low x high, high x low, high x high. A
+//                    product's relative error is at most 2^-21. Tensor cores sum steps of 16 terms, which are accumulated in float with
+//                    round-to-nearest. An infinity gives NaN. Selected by --precision 3xtf32.
 //
-// Numerics   v2 to v4 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in
-//            order. Without splits they are bit-identical to v1, except that taps on the padding multiply zero. An infinite or NaN filter
-//            value therefore also reaches border outputs that v1 leaves finite.
+// Numerics   v2 to v4 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in a
+//            fixed order. Without splits they are bit-identical to v1, except that taps on the padding multiply zero. An infinite or NaN
+//            filter value therefore also reaches border outputs that v1 leaves finite.
 // Limits     Any problem below 2^31 blocks. With few tiles, long sums are split over blocks (kernels/products/plan.h). v3 to v6 use 16-byte
 //            loads if an operand is aligned and its channel count is a multiple of 4. Otherwise, as in first layers with 1 or 3 channels,
 //            they use 4-byte loads that each need a division of the tap index.
@@ -32,56 +31,69 @@
 namespace skewbench::conv2d {
 namespace {
 
-template <int version>
+template <int version, int rows, int columns>
 struct Loop;
 template <>
-struct Loop<2> : gemm::SharedTiles {};
+struct Loop<2, 64, 64> : gemm::SharedTiles {};  // has its own tile size
 template <>
-struct Loop<3> : gemm::RegisterTiles {};
-template <>
-struct Loop<4> : gemm::AsyncCopies<gemm::RegisterTile> {};
-template <>
-struct Loop<5> : gemm::AsyncCopies<gemm::Tf32Tile> {};
-template <>
-struct Loop<6> : gemm::AsyncCopies<gemm::ThreeTf32Tile> {};
+struct Loop<3, 64, 64> : gemm::RegisterTiles {};
+template <int rows, int columns>
+struct Loop<4, rows, columns> : gemm::AsyncCopies<gemm::RegisterTile, gemm::Tile<rows, columns>> {};
+template <int rows, int columns>
+struct Loop<5, rows, columns> : gemm::AsyncCopies<gemm::Tf32Tile, gemm::Tile<rows, columns>> {};
+template <int rows, int columns>
+struct Loop<6, rows, columns> : gemm::AsyncCopies<gemm::ThreeTf32Tile, gemm::Tile<rows, columns>> {};
 
-template <int version>
-__global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks)
+template <int version, int channels>
+__global__ void __launch_bounds__((Loop<version, 64, channels>::kThreads), (Loop<version, 64, channels>::kBlocks))
     conv2d_forward_tiles_kernel(const __grid_constant__ ForwardProduct product) {
-  forward_block(product, Loop<version>::kSize, Loop<version>());
+  forward_block(product, Loop<version, 64, channels>::kSize, Loop<version, 64, channels>());
 }
-template <int version>
-__global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks)
-    conv2d_backward_input_tiles_kernel(const __grid_constant__ GradientProduct product) {
-  backward_input_block(product, Loop<version>::kSize, Loop<version>());
+template <int version, int channels>
+__global__ void __launch_bounds__((Loop<version, 64, channels>::kThreads), (Loop<version, 64, channels>::kBlocks))
+    conv2d_backward_input_tiles_kernel(const __grid_constant__ InputProduct product) {
+  backward_input_block(product, Loop<version, 64, channels>::kSize, Loop<version, 64, channels>());
 }
-template <int version>
-__global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks)
-    conv2d_backward_filter_tiles_kernel(const __grid_constant__ GradientProduct product) {
-  backward_filter_block(product, Loop<version>::kSize, Loop<version>());
+template <int version, int channels>
+__global__ void __launch_bounds__((Loop<version, channels, 64>::kThreads), (Loop<version, channels, 64>::kBlocks))
+    conv2d_backward_filter_tiles_kernel(const __grid_constant__ FilterProduct product) {
+  backward_filter_block(product, Loop<version, channels, 64>::kSize, Loop<version, channels, 64>());
 }
 
-template <class Loop, class Arguments, class Product>
-void run(void (*kernel)(Product), const Arguments& a, void* workspace, device::Stream stream) {
-  const Product product = product_of(a, Loop::kSize, workspace);
-  kernel<<<product.blocks, Loop::kThreads, 0, stream>>>(product);
+template <int version, int channels, class Arguments>
+auto kernel_of(const Arguments& a) {
+  if constexpr (requires { a.y; }) return conv2d_forward_tiles_kernel<version, channels>;
+  else if constexpr (requires { a.dx; }) return conv2d_backward_input_tiles_kernel<version, channels>;
+  else return conv2d_backward_filter_tiles_kernel<version, channels>;
+}
+
+template <int version, class Arguments>
+void run(const Arguments& a, void* workspace, device::Stream stream) {
+  const gemm::Plan cut = plan_of<version>(a);
+  auto kernel = kernel_of<version, 64>(a);
+  if constexpr (version >= 4) {
+    if (cut.tile.rows == 32 || cut.tile.columns == 32) kernel = kernel_of<version, 32>(a);
+    if (cut.tile.rows == 16 || cut.tile.columns == 16) kernel = kernel_of<version, 16>(a);
+  }
+  const auto product = product_of(a, cut.grid(workspace, stream));
+  kernel<<<static_cast<unsigned>(cut.blocks()), static_cast<unsigned>(cut.tile.threads), 0, stream>>>(product);
   CUDA_LAUNCHED(kernel);
-  finish(a, Loop::kSize, workspace, stream);
+  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
 }
 
 }  // namespace
 
 template <int version>
 void launch(const Forward& a, void* workspace, device::Stream stream) {
-  run<Loop<version>>(conv2d_forward_tiles_kernel<version>, a, workspace, stream);
+  run<version>(a, workspace, stream);
 }
 template <int version>
 void launch(const BackwardInput& a, void* workspace, device::Stream stream) {
-  run<Loop<version>>(conv2d_backward_input_tiles_kernel<version>, a, workspace, stream);
+  run<version>(a, workspace, stream);
 }
 template <int version>
 void launch(const BackwardFilter& a, void* workspace, device::Stream stream) {
-  run<Loop<version>>(conv2d_backward_filter_tiles_kernel<version>, a, workspace, stream);
+  run<version>(a, workspace, stream);
 }
 
 template void launch<2>(const Forward&, void*, device::Stream);

@@ -24,14 +24,14 @@ std::string direct(const Forward& a) { return check(a.problem, a.n, {{"x", a.x},
 std::string direct(const BackwardInput& a) { return check(a.problem, a.n, {{"dy", a.dy}, {"filter", a.filter}, {"dx", a.dx}}); }
 std::string direct(const BackwardFilter& a) { return check(a.problem, a.n, {{"x", a.x}, {"dy", a.dy}, {"dfilter", a.dfilter}}); }
 
-template <const gemm::TileSize& tile, class Arguments>
+template <int version, class Arguments>
 std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
-  const int64_t blocks = plan(a, tile).blocks();  // below 2^60: check() bounds the arrays and the stride
-  if (blocks <= device::kMaxBlocks) return "";
+  const gemm::Plan cut = plan_of<version>(a);  // below 2^60 blocks: check() bounds the arrays and the stride
+  if (cut.blocks() <= cut.most_blocks()) return "";
   return fmt::format("n={} h={} w={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.h, a.problem.w, a.problem.c, a.problem.k,
-                     blocks, device::kMaxBlocks);
+                     cut.blocks(), cut.most_blocks());
 }
 
 // Scratch memory for the bias gradient's column sums.
@@ -40,21 +40,16 @@ int64_t bias_bytes(const BackwardInput&) { return 0; }
 int64_t bias_bytes(const BackwardFilter& a) {
   return a.dbias ? device::column_sums_bytes(a.n * a.problem.p() * a.problem.q(), a.problem.k) : 0;
 }
-template <const gemm::TileSize& tile, class Arguments>
+template <int version, class Arguments>
 int64_t parts(const Arguments& a) {
-  return parts_bytes(a, tile) + bias_bytes(a);
+  return plan_of<version>(a).workspace_bytes() + bias_bytes(a);
 }
 
-using gemm::kSmallTileSize;
-using gemm::kTileSize;
 template <class Arguments>
 const device::Version<Arguments> kVersions[] = {
-    {1, "direct", direct, bias_bytes, launch<1>},
-    {2, "shared_tiles", tiled<kSmallTileSize>, parts<kSmallTileSize>, launch<2>},
-    {3, "register_tiles", tiled<kTileSize>, parts<kTileSize>, launch<3>},
-    {4, "async_copies", tiled<kTileSize>, parts<kTileSize>, launch<4>},
-    {5, "tf32", tiled<kTileSize>, parts<kTileSize>, launch<5>},
-    {6, "3xtf32", tiled<kTileSize>, parts<kTileSize>, launch<6>},
+    {1, "direct", direct, bias_bytes, launch<1>},         {2, "shared_tiles", tiled<2>, parts<2>, launch<2>},
+    {3, "register_tiles", tiled<3>, parts<3>, launch<3>}, {4, "async_copies", tiled<4>, parts<4>, launch<4>},
+    {5, "tf32", tiled<5>, parts<5>, launch<5>},           {6, "3xtf32", tiled<6>, parts<6>, launch<6>},
 };
 // The mapping to cuDNN.
 template <class Arguments>
@@ -66,7 +61,7 @@ device::CudnnConvolution by_cudnn(const Forward& a) {
   return {device::CudnnConvolution::Direction::forward, shape(a), a.x, a.filter, a.y, a.bias, nullptr, a.relu};
 }
 device::CudnnConvolution by_cudnn(const BackwardInput& a) {
-  return {device::CudnnConvolution::Direction::input_gradient, shape(a), a.dy, a.filter, a.dx};
+  return {device::CudnnConvolution::Direction::input_gradient, shape(a), a.dy, a.filter, a.dx, nullptr, nullptr, false, a.accumulate};
 }
 device::CudnnConvolution by_cudnn(const BackwardFilter& a) {
   return {device::CudnnConvolution::Direction::filter_gradient, shape(a), a.x, a.dy, a.dfilter, nullptr, a.dbias};
@@ -85,6 +80,14 @@ device::Versions<BackwardInput> backward_input_versions() {
 }
 device::Versions<BackwardFilter> backward_filter_versions() {
   return {"conv2d_backward_filter", kVersions<BackwardFilter>, kPreferred, device::cudnn_version<BackwardFilter, direct, by_cudnn>()};
+}
+
+const device::Version<Forward>* tf32_vendor_of(const Forward&) { return device::cudnn_version<Forward, direct, by_cudnn, true>(); }
+const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
+  return device::cudnn_version<BackwardInput, direct, by_cudnn, true>();
+}
+const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&) {
+  return device::cudnn_version<BackwardFilter, direct, by_cudnn, true>();
 }
 
 const device::Registered kRegistered(forward_versions(), backward_input_versions(), backward_filter_versions());

@@ -49,13 +49,21 @@ inline gemm::Plan plan(const BackwardFilter& a, gemm::TileSize tile) {
   return gemm::plan(tile, a.problem.k, a.problem.r * a.problem.s * a.problem.c, a.n * a.problem.p() * a.problem.q());
 }
 
+/// The side of a tile that spans channels: the smallest of 16, 32 and 64 that holds them all, or 64.
+constexpr int64_t fitting_side(int64_t channels) { return channels <= 16 ? 16 : channels <= 32 ? 32 : 64; }
+inline gemm::TileSize fitting_tile(const Forward& a) { return gemm::tile_size(64, fitting_side(a.problem.k)); }
+inline gemm::TileSize fitting_tile(const BackwardInput& a) { return gemm::tile_size(64, fitting_side(a.problem.c)); }
+inline gemm::TileSize fitting_tile(const BackwardFilter& a) { return gemm::tile_size(fitting_side(a.problem.k), 64); }
+
+/// The plan of a tiled version, v2 to v6.
+template <int version, class Arguments>
+gemm::Plan plan_of(const Arguments& a) {
+  return plan(a, version == 2 ? gemm::kSmallTileSize : version == 3 ? gemm::kTileSize : fitting_tile(a));
+}
+
 inline int64_t outputs(const Forward& a) { return a.problem.y_size(a.n); }
 inline int64_t outputs(const BackwardInput& a) { return a.problem.x_size(a.n); }
 inline int64_t outputs(const BackwardFilter& a) { return a.problem.filter_size(); }
-
-inline device::PartSum sum_of(const Forward& a) { return {.out = a.y, .columns = a.problem.k, .bias = a.bias, .relu = a.relu}; }
-inline device::PartSum sum_of(const BackwardInput& a) { return {.out = a.dx}; }
-inline device::PartSum sum_of(const BackwardFilter& a) { return {.out = a.dfilter}; }
 
 /// Computes the bias gradient, with scratch memory at offset `bytes` of the workspace.
 inline void bias_gradient(const BackwardFilter& a, void* workspace, int64_t bytes, device::Stream stream) {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "kernels/conv2d/conv2d_versions.h"
-#include "kernels/products/operands.cuh"
+#include "kernels/products/target.cuh"
 
 namespace skewbench::conv2d {
 

@@ -24,7 +24,7 @@ namespace skewbench::device {
       ::skewbench::device::cudnn_failed(#__VA_ARGS__, cudnn_call_status_, __FILE__, __LINE__); \
   } while (0)
 
-/// Returns the calling thread's handle for its device, bound to `stream`. The handle is created on first use and never destroyed, because a
+/// Returns the calling thread's handle for its device and `stream`. The handle is created on first use and never destroyed, because a
 /// thread may outlive the driver.
 cudnnHandle_t cudnn_on(Stream stream);
 

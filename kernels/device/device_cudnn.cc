@@ -40,10 +40,11 @@ std::string why_no_cudnn() {
 }
 
 cudnnHandle_t cudnn_on(Stream stream) {
-  thread_local std::map<int, cudnnHandle_t> handles;  // by device
+  // Streams do not share a handle. Its internal buffers would race, and planning on the default stream would rebind it during a launch.
+  thread_local std::map<std::pair<int, Stream>, cudnnHandle_t> handles;
   int device = 0;
   CUDA_CALL(cudaGetDevice(&device));
-  cudnnHandle_t& handle = handles[device];
+  cudnnHandle_t& handle = handles[{device, stream}];
   if (!handle) CUDNN_CALL(cudnnCreate(&handle));
   CUDNN_CALL(cudnnSetStream(handle, stream));
   return handle;

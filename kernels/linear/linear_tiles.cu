@@ -10,8 +10,8 @@
 //
 // Traffic    The left operand is read once per 64 columns and the right once per 64 rows: (n c ceil(k/64) + k c ceil(n/64)) x 4 bytes
 //            forward. This is minimal for n, k <= 64. A split product also writes and reads its partial sums.
-// Numerics   v2 and v3 use one float accumulator per output and split, with fused multiply-adds in ascending order, then add the splits in
-//            order. Without splits they are bit-identical to v1, except that zero padding in the last step turns -0 into 0.
+// Numerics   v2 and v3 use one float accumulator per output and split, with fused multiply-adds in ascending order, and add the splits in a
+//            fixed order. Without splits they are bit-identical to v1, except that zero padding in the last step turns -0 into 0.
 // Limits     Any problem below 2^31 blocks. Uses 16-byte loads if an array is aligned and its contiguous extent is a multiple of 4, and
 //            4-byte loads otherwise.
 #include "kernels/linear/linear_products.cuh"
@@ -37,16 +37,18 @@ struct Loop<5> : gemm::AsyncCopies<gemm::Tf32Tile> {};
 
 /// The forward pass and the two gradients differ only in operand layout and epilogue.
 template <int version, class A, class B, class Finish>
-__global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks) linear_tiles_kernel(Product<Finish> product) {
-  on_block<A, B>(product, Loop<version>::kSize, Loop<version>());
+__global__ void __launch_bounds__(Loop<version>::kThreads, Loop<version>::kBlocks)
+    linear_tiles_kernel(Product<Finish> product, gemm::Grid grid) {
+  on_block<A, B>(product, grid, Loop<version>::kSize, Loop<version>());
 }
 
 template <int version, class A, class B, class Arguments>
 void run(const Arguments& a, void* workspace, device::Stream stream) {
-  const auto product = product_of(a, Loop<version>::kSize, workspace);
-  linear_tiles_kernel<version, A, B><<<product.blocks, Loop<version>::kThreads, 0, stream>>>(product);
+  const gemm::Plan cut = plan(a);
+  linear_tiles_kernel<version, A, B>
+      <<<static_cast<unsigned>(cut.blocks()), Loop<version>::kThreads, 0, stream>>>(product_of(a), cut.grid(workspace, stream));
   CUDA_LAUNCHED(linear_tiles_kernel);
-  finish(a, Loop<version>::kSize, workspace, stream);
+  if constexpr (requires { a.dbias; }) bias_gradient(a, workspace, cut.workspace_bytes(), stream);
 }
 
 }  // namespace

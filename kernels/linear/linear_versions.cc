@@ -23,10 +23,10 @@ template <class Arguments>
 std::string tiled(const Arguments& a) {
   const std::string reason = direct(a);
   if (!reason.empty()) return reason;
-  const int64_t blocks = plan(a, gemm::kTileSize).blocks();
-  return blocks > device::kMaxBlocks
-             ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.c, a.problem.k, blocks, device::kMaxBlocks)
-             : "";
+  const gemm::Plan cut = plan(a);
+  return cut.blocks() > cut.most_blocks() ? fmt::format("n={} c={} k={}: {} blocks, a grid has {} at most", a.n, a.problem.c, a.problem.k,
+                                                        cut.blocks(), cut.most_blocks())
+                                          : "";
 }
 
 // Scratch memory for the bias gradient's column sums.
@@ -35,7 +35,7 @@ int64_t bias_bytes(const BackwardInput&) { return 0; }
 int64_t bias_bytes(const BackwardWeights& a) { return a.dbias ? device::column_sums_bytes(a.n, a.problem.k) : 0; }
 template <class Arguments>
 int64_t parts(const Arguments& a) {
-  return parts_bytes(a, gemm::kTileSize) + bias_bytes(a);
+  return plan(a).workspace_bytes() + bias_bytes(a);
 }
 
 template <class Arguments>
@@ -72,6 +72,14 @@ device::Versions<BackwardInput> backward_input_versions() {
 }
 device::Versions<BackwardWeights> backward_weights_versions() {
   return {"linear_backward_weights", kVersions<BackwardWeights>, kPreferred, device::cudnn_version<BackwardWeights, direct, by_cudnn>()};
+}
+
+const device::Version<Forward>* tf32_vendor_of(const Forward&) { return device::cudnn_version<Forward, direct, by_cudnn, true>(); }
+const device::Version<BackwardInput>* tf32_vendor_of(const BackwardInput&) {
+  return device::cudnn_version<BackwardInput, direct, by_cudnn, true>();
+}
+const device::Version<BackwardWeights>* tf32_vendor_of(const BackwardWeights&) {
+  return device::cudnn_version<BackwardWeights, direct, by_cudnn, true>();
 }
 
 const device::Registered kRegistered(forward_versions(), backward_input_versions(), backward_weights_versions());

@@ -16,17 +16,13 @@ namespace skewbench::linear {
 //   input gradient      dx [n,c]   dy, along depth    weights, along rows      k
 //   weight gradient     dw [k,c]   dy, along rows     x, along rows            n
 
-inline gemm::Plan plan(const Forward& a, gemm::TileSize tile) { return gemm::plan(tile, a.n, a.problem.k, a.problem.c); }
-inline gemm::Plan plan(const BackwardInput& a, gemm::TileSize tile) { return gemm::plan(tile, a.n, a.problem.c, a.problem.k); }
-inline gemm::Plan plan(const BackwardWeights& a, gemm::TileSize tile) { return gemm::plan(tile, a.problem.k, a.problem.c, a.n); }
+inline gemm::Plan plan(const Forward& a) { return gemm::plan(gemm::kTileSize, a.n, a.problem.k, a.problem.c); }
+inline gemm::Plan plan(const BackwardInput& a) { return gemm::plan(gemm::kTileSize, a.n, a.problem.c, a.problem.k); }
+inline gemm::Plan plan(const BackwardWeights& a) { return gemm::plan(gemm::kTileSize, a.problem.k, a.problem.c, a.n); }
 
 inline int64_t outputs(const Forward& a) { return a.n * a.problem.k; }
 inline int64_t outputs(const BackwardInput& a) { return a.n * a.problem.c; }
 inline int64_t outputs(const BackwardWeights& a) { return a.problem.k * a.problem.c; }
-
-inline device::PartSum sum_of(const Forward& a) { return {.out = a.y, .columns = a.problem.k, .bias = a.bias, .relu = a.relu}; }
-inline device::PartSum sum_of(const BackwardInput& a) { return {.out = a.dx}; }
-inline device::PartSum sum_of(const BackwardWeights& a) { return {.out = a.dweights}; }
 
 /// Computes the bias gradient, with scratch memory at offset `bytes` of the workspace.
 inline void bias_gradient(const BackwardWeights& a, void* workspace, int64_t bytes, device::Stream stream) {

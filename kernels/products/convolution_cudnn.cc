@@ -32,7 +32,8 @@ struct Operands {
         cudnnSetFilter4dDescriptor(filter.get(), CUDNN_DATA_FLOAT, CUDNN_TENSOR_NHWC, size(of.k), size(of.c), size(of.r), size(of.s)));
     CUDNN_CALL(cudnnSetConvolution2dDescriptor(operation.get(), size(of.pad), size(of.pad), size(of.stride), size(of.stride), 1, 1,
                                                CUDNN_CROSS_CORRELATION, CUDNN_DATA_FLOAT));
-    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), CUDNN_FMA_MATH));  // the default would allow tf32
+    // CUDNN_DEFAULT_MATH permits TF32. Unlike CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION, it never converts to half precision.
+    CUDNN_CALL(cudnnSetConvolutionMathType(operation.get(), of.allows_tf32 ? CUDNN_DEFAULT_MATH : CUDNN_FMA_MATH));
   }
 };
 
@@ -172,7 +173,7 @@ void CudnnConvolution::launch(void* workspace, Stream stream) const {
   } else if (direction == Direction::input_gradient) {
     const InputPlan& of = plan<InputPlan>(shape);
     CUDNN_CALL(cudnnConvolutionBackwardData(handle, &kOne, of.filter.get(), right, of.y.get(), left, of.operation.get(),
-                                            of.chosen.algorithm, workspace, of.chosen.bytes, &kZero, of.x.get(), out));
+                                            of.chosen.algorithm, workspace, of.chosen.bytes, accumulate ? &kOne : &kZero, of.x.get(), out));
   } else {
     const FilterPlan& of = plan<FilterPlan>(shape);
     CUDNN_CALL(cudnnConvolutionBackwardFilter(handle, &kOne, of.x.get(), left, of.y.get(), right, of.operation.get(), of.chosen.algorithm,

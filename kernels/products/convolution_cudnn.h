@@ -1,5 +1,5 @@
-// cuDNN convolution for conv2d and, with 1x1 images, for linear. Uses NHWC, float32 products (no tf32) and deterministic algorithms. Plans
-// are cached per thread and shape. This code never runs without a GPU.
+// cuDNN convolution for conv2d and, with 1x1 images, for linear. Uses NHWC and deterministic algorithms. Plans are cached per thread and
+// shape. Without a GPU, only the order and arguments of the calls are tested.
 #pragma once
 
 #include <compare>
@@ -11,6 +11,7 @@ namespace skewbench::device {
 
 struct ConvolutionShape {
   int64_t n, h, w, c, k, r, s, stride, pad;
+  bool allows_tf32 = false;
   auto operator<=>(const ConvolutionShape&) const = default;
 };
 
@@ -25,6 +26,7 @@ struct CudnnConvolution {
   const float* bias = nullptr;  ///< forward only
   float* dbias = nullptr;       ///< filter gradient only
   bool relu = false;            ///< forward only
+  bool accumulate = false;      ///< input gradient only
 
   /// Returns why cuDNN cannot run this problem (an array is not 16-byte aligned, a size exceeds int, no suitable algorithm), or "". See
   /// also why_no_cudnn().
@@ -34,12 +36,19 @@ struct CudnnConvolution {
 };
 
 /// Returns an operation's vendor version (number 0), or null without cuDNN. `general` checks the limits common to all versions.
-template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*by_cudnn)(const Arguments&)>
+template <class Arguments, std::string (*general)(const Arguments&), CudnnConvolution (*by_cudnn)(const Arguments&),
+          bool allows_tf32 = false>
 const Version<Arguments>* cudnn_version() {
+  static constexpr auto call = [](const Arguments& a) {
+    CudnnConvolution convolution = by_cudnn(a);
+    convolution.shape.allows_tf32 = allows_tf32;
+    return convolution;
+  };
   static const Version<Arguments> version{
-      0, "cudnn", [](const Arguments& a) { return first_of(why_no_cudnn(), general(a), [&] { return by_cudnn(a).why_not(); }); },
-      [](const Arguments& a) { return by_cudnn(a).workspace_bytes(); },
-      [](const Arguments& a, void* workspace, Stream stream) { by_cudnn(a).launch(workspace, stream); }};
+      0, allows_tf32 ? "cudnn_tf32" : "cudnn",
+      [](const Arguments& a) { return first_of(why_no_cudnn(), general(a), [&] { return call(a).why_not(); }); },
+      [](const Arguments& a) { return call(a).workspace_bytes(); },
+      [](const Arguments& a, void* workspace, Stream stream) { call(a).launch(workspace, stream); }};
   return has_cudnn() ? &version : nullptr;
 }
 

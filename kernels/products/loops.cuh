@@ -11,8 +11,10 @@ namespace skewbench::gemm {
 /// 16 x 16 outputs per block, one per thread. Each element of A and B is loaded once and read from shared memory by 16 threads.
 struct SharedTiles {
   static constexpr TileSize kSize = kSmallTileSize;
-  static constexpr int kSide = kSize.rows, kThreads = kSide * kSide, kBlocks = 1;
+  static constexpr int kSide = kSize.rows, kRows = kSide, kColumns = kSide, kThreads = kSize.threads, kBlocks = 1;
   static_assert(kSide == kSize.columns, "the tile must be square");
+  __device__ static unsigned output_slot(unsigned row, unsigned quad) { return row * (kSide / 4) + quad; }
+
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
     __shared__ float of_a[kSide][kSide + 1], of_b[kSide][kSide + 1];  // [row][k]; the odd pitch avoids bank conflicts
@@ -35,7 +37,10 @@ struct SharedTiles {
       __syncthreads();  // all threads have read them
       k += kSide;
     } while (k < depth);
-    target.put(y, x, sum);
+    __shared__ float4 outputs[kThreads / 4];
+    reinterpret_cast<float*>(outputs)[threadIdx.x] = sum;
+    __syncthreads();  // the outputs are staged
+    target.template store<SharedTiles>(outputs);
   }
 };
 
@@ -43,16 +48,17 @@ __device__ inline float4 load_four(const float* from) { return __ldg(reinterpret
 
 /// 64 x 64 outputs per block and 8 x 4 per thread, with 16-byte accesses. Loads and arithmetic do not overlap.
 struct RegisterTiles {
-  static constexpr TileSize kSize = kTileSize;
-  static constexpr int kThreads = Tile::kThreads, kBlocks = 3;
+  using Tile = gemm::Tile<64, 64>;
+  static constexpr TileSize kSize = Tile::kSize;
+  static constexpr int kThreads = Tile::kThreads, kBlocks = 384 / kThreads;
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
-    __shared__ TileMemory memory;
+    __shared__ typename Tile::Memory memory;
     float4* const of_a = memory;
-    float4* const of_b = memory + Tile::kSlots;
-    const Slots<A> slots_a(a);
-    const Slots<B> slots_b(b);
-    RegisterTile tile;
+    float4* const of_b = memory + Tile::kSlotsOfA;
+    const Slots<A, Tile::kRows, kThreads> slots_a(a);
+    const Slots<B, Tile::kColumns, kThreads> slots_b(b);
+    RegisterTile<Tile> tile;
     int k = 0;
     do {
       slots_a.fill(
@@ -62,52 +68,52 @@ struct RegisterTiles {
           k, [=](int slot, Source from) { of_b[slot] = from.is_inside ? load_four(from.address) : float4{0, 0, 0, 0}; },
           [=](int number, Source from) { reinterpret_cast<float*>(of_b)[number] = from.is_inside ? __ldg(from.address) : 0; });
       __syncthreads();  // the tiles are loaded
-      tile.template multiply<A::kAlongDepth, B::kAlongDepth>(of_a, of_b);
+      tile.multiply(slots_a.in(of_a), slots_b.in(of_b));
       __syncthreads();  // all threads have read them
-      k += Tile::kDepth;
+      k += kStep;
     } while (k < depth);
     tile.put(memory);
     __syncthreads();  // the outputs are staged
-    store_tile(memory, target);
+    target.template store<Tile>(memory);
   }
 };
 
 /// Double buffering: loads the next step while multiplying the current one. Multiplier is RegisterTile or a tile from tensor_cores.cuh.
-template <class Multiplier>
+template <template <class> class Multiplier, class Tile = Tile<64, 64>>
 struct AsyncCopies {
-  static constexpr TileSize kSize = kTileSize;
-  static constexpr int kThreads = Tile::kThreads, kBlocks = 3;
+  static constexpr TileSize kSize = Tile::kSize;
+  static constexpr int kThreads = Tile::kThreads, kBlocks = 384 / kThreads;
   template <class A, class B, class Target>
   __device__ void operator()(const A& a, const B& b, int depth, const Target& target) const {
-    __shared__ TileMemory memory;  // A and B of even steps, then A and B of odd steps
-    const Slots<A> slots_a(a);
-    const Slots<B> slots_b(b);
-    Multiplier tile;
+    __shared__ typename Tile::Memory memory;  // A and B of even steps, then A and B of odd steps
+    const Slots<A, Tile::kRows, kThreads> slots_a(a);
+    const Slots<B, Tile::kColumns, kThreads> slots_b(b);
+    Multiplier<Tile> tile;
     const auto start = [](const auto& slots, float4* shared, int k) {
       slots.fill(
           k, [=](int slot, Source from) { device::copy_async<16>(reinterpret_cast<float*>(shared + slot), from.address, from.is_inside); },
           [=](int number, Source from) { device::copy_async<4>(reinterpret_cast<float*>(shared) + number, from.address, from.is_inside); });
     };
     start(slots_a, memory, 0);
-    start(slots_b, memory + Tile::kSlots, 0);
+    start(slots_b, memory + Tile::kSlotsOfA, 0);
     int here = 0, k = 0;  // the step's first slot
     do {
       device::wait_for_copies();
       // After the barrier, all threads have finished their copies and their reads of the other buffer.
       __syncthreads();
-      const int there = 2 * Tile::kSlots - here;
-      k += Tile::kDepth;
+      const int there = Tile::kSlots - here;
+      k += kStep;
       if (k < depth) {
         start(slots_a, memory + there, k);
-        start(slots_b, memory + there + Tile::kSlots, k);
+        start(slots_b, memory + there + Tile::kSlotsOfA, k);
       }
-      tile.template multiply<A::kAlongDepth, B::kAlongDepth>(memory + here, memory + here + Tile::kSlots);
+      tile.multiply(slots_a.in(memory + here), slots_b.in(memory + here + Tile::kSlotsOfA));
       here = there;
     } while (k < depth);
     __syncthreads();  // all threads have read the last step
     tile.put(memory);
     __syncthreads();  // the outputs are staged
-    store_tile(memory, target);
+    target.template store<Tile>(memory);
   }
 };
 

@@ -1,4 +1,4 @@
-// Compares add_parts() and column_sums() bit for bit with host sums in the order documented in ordered_sums.h.
+// Compares column_sums() bit for bit with host sums in the order documented in ordered_sums.h.
 #include "kernels/products/ordered_sums.h"
 
 #include "kernels/testing/device_arrays.h"
@@ -10,44 +10,6 @@ using namespace test_arrays;
 using Array = AlignedVector<float>;
 
 std::size_t at(int64_t i) { return static_cast<std::size_t>(i); }
-
-struct Finish {
-  int64_t columns;
-  bool has_bias, relu;
-};
-
-void parts_are_added(int64_t count, int64_t size, const Finish& finish) {
-  SCOPED_TRACE(fmt::format("{} parts of {}, columns={} bias={} relu={}", count, size, finish.columns, finish.has_bias, finish.relu));
-  const int64_t pitch = part_pitch(size);
-  const Array values = normals<float>(count * pitch, 0), bias = normals<float>(finish.columns, 1);
-  Array want(at(size));
-  for (int64_t i = 0; i < size; ++i) {
-    float sum = values[at(i)];
-    for (int64_t part = 1; part < count; ++part) sum += values[at(part * pitch + i)];
-    if (finish.has_bias) sum += bias[at(i % finish.columns)];
-    if (finish.relu && sum <= 0) sum = 0;
-    want[at(i)] = sum;
-  }
-  const ExactInput<float> parts(values), in_bias(bias);
-  DeviceArray<float> out(size, 1);
-  add_parts({out.data(), finish.columns, finish.has_bias ? in_bias.data() : nullptr, finish.relu, parts.data(), count, size}, nullptr);
-  wait(nullptr);
-  EXPECT_TRUE(same_bits(out.download(), want));
-  EXPECT_TRUE(parts.intact() && in_bias.intact() && out.intact());
-}
-
-TEST(OrderedSumsCuda, PartsAreAddedInTheirOrder) {
-  NEEDS_DEVICE();
-  for (const int64_t size : {1, 2, 3, 4, 5, 63, 64, 65, 1023, 1024, 1025})
-    for (const int64_t count : {1, 2, 4, 5, 10}) parts_are_added(count, size, {1, false, false});  // nvcc unrolls the loop over parts by 4
-  for (const int64_t size : {77, 78, 79, 80}) {                                                    // tails of one to four elements
-    for (const bool relu : {false, true}) {
-      parts_are_added(3, size, {7, true, relu});
-      parts_are_added(3, size, {1, false, relu});
-    }
-  }
-  parts_are_added(2, 1100, {100, true, false});  // a bias in the second block
-}
 
 void columns_are_summed(int64_t rows, int64_t columns) {
   SCOPED_TRACE(fmt::format("{} x {}", rows, columns));

@@ -1,152 +1,137 @@
 // Tiles of a matrix product: their layout in shared memory, and how threads fill and read them.
 //
-// A block of 128 threads computes 64 x 64 outputs. Each step covers a depth of 16, or 64 x 16 floats (4 KB) each of A and B. Four warps in
-// a 2 x 2 grid own 32 x 32 outputs each. Shared memory is accessed in 16-byte slots without bank conflicts. There is one swizzled layout
-// for each choice of contiguous index, so nothing is transposed:
+// Each step covers a depth of 16 for 16, 32 or 64 rows of A and of B. Shared memory is accessed in 16-byte slots. There is one layout for
+// each choice of contiguous index, so nothing is transposed: a slot holds four consecutive k of one row, or four consecutive rows of one k.
 //
-//   along the depth   a slot holds four consecutive k of one row: slot = position * 4 + (chunk ^ (position / 2 % 4)), chunk = k / 4.
-//                     Row 32a + 4b + i has position 32a + 8i + b, so rows 4b + i with consecutive b are adjacent.
-//   along the rows    a slot holds four consecutive rows of one k: slot = k * 16 + (row / 4 ^ k / 4 * 2)
-//
-// A thread reads blocks of four rows by four k (row quad u in [0, 16), depth quad v in [0, 4)), which are four slots in either layout.
-// Eight lanes are served at once. They avoid bank conflicts because their slots differ mod 8 in each access pattern:
-//   register tiles (consecutive u, one v): positions p .. p + 7 of one chunk, or slots k * 16 + u
-//   tensor cores (an even u and u + 1, all v): positions p, p + 1 of four chunks, or u ^ 2v
-//   writes: two positions of four chunks, or eight u of one k
+// Eight lanes are served at once. The layouts are swizzled so that their slots are equal or differ mod 8, which avoids bank conflicts:
+//   register tiles read rows 4 apart at one k
+//   tensor cores read two rows that are 4 or 2 apart, at k 4 apart
+//   copies write eight adjacent slots, or four each of two consecutive k
 #pragma once
 
 #include "kernels/products/operands.cuh"
 
 namespace skewbench::gemm {
 
+/// A block's outputs. Two warps share each side, except a side of 16.
+template <int rows, int columns>
 struct Tile {
-  static constexpr int kRows = 64, kColumns = 64;  // 2 x 64 loads for 64 x 64 multiply-adds: 32 per float
-  static constexpr int kDepth = 16;                // four slots per row: 64 contiguous bytes of global memory
-  static constexpr int kThreads = 128;             // 8 x 4 outputs each: 12 shared 16-byte loads for 128 multiply-adds
-  static constexpr int kSlots = kRows * kDepth / 4;
-};
-static_assert(Tile::kRows == Tile::kColumns, "A and B share the layout");
-static_assert(Tile::kSlots == 2 * Tile::kThreads, "a thread fills two slots of an operand");
-/// Holds two steps of both operands. Reused for the outputs after the last step.
-using TileMemory = float4[4 * Tile::kSlots];
-static_assert(4 * Tile::kSlots == Tile::kRows * Tile::kColumns / 4, "the outputs take as much as two steps");
-static_assert(Tile::kRows == kTileSize.rows && Tile::kColumns == kTileSize.columns, "must match plan.h");
+  static constexpr int kRows = rows, kColumns = columns;
+  static constexpr TileSize kSize = tile_size(rows, columns);
+  static constexpr int kThreads = kSize.threads;
+  static constexpr int kWarpRows = rows == 64 ? 32 : 16, kWarpColumns = columns == 64 ? 32 : 16;
+  static constexpr int kSlotsOfA = rows * kStep / 4, kSlots = (rows + columns) * kStep / 4;  // per step
+  /// Holds two steps of both operands. Reused for the outputs after the last step.
+  using Memory = float4[2 * kSlots];
+  static_assert(kThreads / 32 * kWarpRows * kWarpColumns == rows * columns, "the warps must cover the tile");
+  static_assert(rows * columns / 4 <= 2 * kSlots, "the outputs must fit");
 
-/// The two slots of an operand's tile that the calling thread fills in every step.
-template <class Operand>
+  __device__ static unsigned first_row_of_warp() { return threadIdx.x / 32 % (rows / kWarpRows) * kWarpRows; }
+  __device__ static unsigned first_column_of_warp() { return threadIdx.x / 32 / (rows / kWarpRows) * kWarpColumns; }
+
+  /// The slot that stages four adjacent outputs. Eight lanes write eight quads of one row, or four quads each of two rows: adjacent quads
+  /// if the warp has 16 columns, and otherwise every second.
+  __device__ static unsigned output_slot(unsigned row, unsigned quad) {
+    return (row * (columns / 4) + quad) ^ (row / (kWarpRows / 8) % 2 * (kWarpColumns == 16 ? 4 : 1));
+  }
+};
+
+/// One step of an operand with kRows rows in shared memory.
+template <bool kAlongDepth, int kRows>
+struct Staged {
+  const float4* slots;
+
+  __device__ static unsigned slot(unsigned row, unsigned k) {
+    if constexpr (kAlongDepth) return (row * 4 + k / 4) ^ (row / 8 % 4) ^ ((row / 2 ^ row / 4) % 2 * 4);
+    else return (k * (kRows / 4) + row / 4) ^ (k / 4 * 2);
+  }
+
+  /// block[i][j] = element (row + i, k + j). `row` is a multiple of kCount, which is 2 or 4, and k is a multiple of 4.
+  template <int kCount>
+  __device__ void read(unsigned row, unsigned k, float (&block)[kCount][4]) const {
+    // slot() is linear in the bits of its arguments. Above the three swizzled bits, an offset can be a constant of the load instruction.
+    const auto at = [&](unsigned offset) { return slots + (slot(row, k) ^ (offset % 8)) + offset / 8 * 8; };
+#pragma unroll
+    for (int i = 0; i < (kAlongDepth ? kCount : 4); ++i) {
+      if constexpr (kAlongDepth) {
+        const float4 of_row = *at(slot(i, 0));
+        block[i][0] = of_row.x, block[i][1] = of_row.y, block[i][2] = of_row.z, block[i][3] = of_row.w;
+      } else if constexpr (kCount == 4) {
+        const float4 of_k = *at(slot(0, i));
+        block[0][i] = of_k.x, block[1][i] = of_k.y, block[2][i] = of_k.z, block[3][i] = of_k.w;
+      } else {
+        const float2 of_k = reinterpret_cast<const float2*>(at(slot(0, i)))[row / 2 % 2];
+        block[0][i] = of_k.x, block[1][i] = of_k.y;
+      }
+    }
+  }
+};
+
+/// The slots of an operand that the calling thread fills in every step. They share their k, so a step computes only one line().
+template <class Operand, int kRows, int kThreads>
 class Slots {
  public:
+  using Layout = Staged<Operand::kAlongDepth, kRows>;
+  __device__ static Layout in(const float4* memory) { return {memory}; }
+
   __device__ explicit Slots(const Operand& operand) : operand_(operand) {
-    const int thread = static_cast<int>(threadIdx.x);
-    if constexpr (Operand::kAlongDepth) {
-      const int position = thread / 4, chunk = thread % 4;  // position in [0, 32); + 32 for the second slot
-      row_ = position % 8 * 4 + position / 8;
-      k_ = chunk * 4;
-      slot_ = position * 4 + (chunk ^ (position / 2 % 4));
-      second_ = slot_ + 128;
-      row_of_first_ = operand.row(row_);
-      row_of_second_ = operand.row(row_ + 32);
-    } else {
-      const int quad = thread % 16;
-      row_ = quad * 4;
-      k_ = thread / 16;  // in [0, 8); + 8 for the second slot
-      slot_ = k_ * 16 + (quad ^ (k_ / 4 * 2));
-      second_ = (k_ + 8) * 16 + (quad ^ ((k_ + 8) / 4 * 2));
-      row_of_first_ = operand.row_of_four(row_);
+#pragma unroll
+    for (int i = 0; i < kCount; ++i) {
+      if constexpr (Operand::kAlongDepth) rows_[i] = operand.row(row(i));
+      else rows_[i] = operand.row_of_four(row(i));
     }
   }
 
-  /// Fills the slots for the step that starts at k. Calls four(slot, source) per slot if aligned, and otherwise one(float index, source)
-  /// per element.
+  /// Fills the slots for the step that starts at `first`. Calls four(slot, source) per slot if aligned, and otherwise
+  /// one(float index, source) per element.
   template <class Four, class One>
-  __device__ void fill(int k, Four four, One one) const {
-    if constexpr (Operand::kAlongDepth) {
-      if (operand_.by_four) {
-        const auto line = operand_.line_of_four(k + k_);
-        four(slot_, operand_.at(row_of_first_, line));
-        four(second_, operand_.at(row_of_second_, line));
-      } else {
+  __device__ void fill(int first, Four four, One one) const {
+    if (operand_.by_four) {
+      typename Operand::Line line;
+      if constexpr (Operand::kAlongDepth) line = operand_.line_of_four(first + k());
+      else line = operand_.line(first + k());
+#pragma unroll
+      for (int i = 0; i < kCount; ++i) four(Layout::slot(row(i), k()), operand_.at(rows_[i], line));
+      return;
+    }
 #pragma unroll 1  // rare path; unrolling would quadruple its code
-        for (int j = 0; j < 4; ++j) {
-          const auto line = operand_.line(k + k_ + j);
-          one(4 * slot_ + j, operand_.at(row_of_first_, line));
-          one(4 * second_ + j, operand_.at(row_of_second_, line));
-        }
-      }
-    } else {
-      const auto line = operand_.line(k + k_), line_of_second = operand_.line(k + k_ + 8);
-      if (operand_.by_four) {
-        four(slot_, operand_.at(row_of_first_, line));
-        four(second_, operand_.at(row_of_first_, line_of_second));
-      } else {
-#pragma unroll 1
-        for (int j = 0; j < 4; ++j) {
-          const auto row = operand_.row(row_ + j);
-          one(4 * slot_ + j, operand_.at(row, line));
-          one(4 * second_ + j, operand_.at(row, line_of_second));
-        }
-      }
+    for (int j = 0; j < 4; ++j) {
+      const auto line = operand_.line(first + k() + (Operand::kAlongDepth ? j : 0));
+#pragma unroll
+      for (int i = 0; i < kCount; ++i)
+        one(4 * Layout::slot(row(i), k()) + j, operand_.at(Operand::kAlongDepth ? rows_[i] : operand_.row(row(i) + j), line));
     }
   }
 
  private:
+  static constexpr int kCount = kRows * kStep / 4 / kThreads;
+  static constexpr int kLanes = Operand::kAlongDepth ? 4 : kThreads / kStep;  // that read adjacent addresses
+
+  __device__ static int k() { return Operand::kAlongDepth ? threadIdx.x % kLanes * 4 : threadIdx.x / kLanes; }
+  __device__ static int row(int i) {
+    if constexpr (Operand::kAlongDepth) return threadIdx.x / kLanes + i * (kThreads / kLanes);
+    else return 4 * (threadIdx.x % kLanes + (kLanes < 8 && kCount > 1 ? i ^ (k() & 1) : i) * kLanes);  // odd k start in the other banks
+  }
+
   Operand operand_;
-  int row_, k_, slot_, second_;
-  typename Operand::Row row_of_first_, row_of_second_;
+  typename Operand::Row rows_[kCount];
 };
 
-/// block[i][j] = element (row 4u + i, k 4v + j).
-template <bool kAlongDepth>
-__device__ void read_block(const float4* tile, int u, int v, float (&block)[4][4]) {
-#pragma unroll
-  for (int i = 0; i < 4; ++i) {
-    if constexpr (kAlongDepth) {
-      const int position = u / 8 * 32 + 8 * i + u % 8;
-      const float4 of_row = tile[position * 4 + (v ^ (u / 2 % 4))];  // position / 2 % 4 == u / 2 % 4
-      block[i][0] = of_row.x, block[i][1] = of_row.y, block[i][2] = of_row.z, block[i][3] = of_row.w;
-    } else {
-      const float4 of_k = tile[(4 * v + i) * 16 + (u ^ (2 * v))];
-      block[0][i] = of_k.x, block[1][i] = of_k.y, block[2][i] = of_k.z, block[3][i] = of_k.w;
-    }
-  }
-}
-
-/// Shared memory slot that stages four adjacent outputs. Eight lanes write eight quads of one row (register tiles) or every second quad of
-/// rows 4g and 4g + 4 (tensor cores). In both cases their slots differ mod 8.
-__device__ inline int output_slot(int row, int quad) { return row * (Tile::kColumns / 4) + (quad ^ (row / 4 % 2)); }
-
-/// Stores the staged outputs, 256 contiguous bytes per row. Storing directly from registers would replicate this code for every output of a
-/// thread.
-template <class Target>
-__device__ void store_tile(const float4* outputs, const Target& target) {
-  constexpr int kQuads = Tile::kColumns / 4, kRowsAtOnce = Tile::kThreads / kQuads;
-  const int thread = static_cast<int>(threadIdx.x), quad = thread % kQuads;
-  if (quad >= target.quads()) return;
-#pragma unroll 1
-  for (int row = thread / kQuads, turn = 0; turn < Tile::kRows / kRowsAtOnce; ++turn, row += kRowsAtOnce)
-    target.put(row, 4 * quad, outputs[output_slot(row, quad)]);
-}
-
-/// Computes 8 x 4 outputs per thread, with one fused multiply-add per product in ascending order of k.
+/// Computes 8 x 4 outputs per thread, or 4 x 4 in a narrow tile, with one fused multiply-add per product in ascending order of k.
+template <class Tile>
 class RegisterTile {
  public:
-  __device__ RegisterTile() {
-    const int lane = static_cast<int>(threadIdx.x % 32), warp = static_cast<int>(threadIdx.x / 32);
-    row_quad_ = warp % 2 * 8 + lane / 8;     // in A; the second quad is row_quad_ + 4
-    column_quad_ = warp / 2 * 8 + lane % 8;  // in B
-  }
-
-  /// Adds the products of one step.
-  template <bool kAlongDepthA, bool kAlongDepthB>
-  __device__ void multiply(const float4* a, const float4* b) {
-#pragma unroll 2  // 256 multiply-adds hide the reads of the next quad; all four would double the code
-    for (int v = 0; v < Tile::kDepth / 4; ++v) {
-      float of_b[4][4];
-      read_block<kAlongDepthB>(b, column_quad_, v, of_b);
+  /// Adds the products of one step. A and B are Staged.
+  template <class A, class B>
+  __device__ void multiply(A a, B b) {
 #pragma unroll
-      for (int half = 0; half < 2; ++half) {
+    for (int first = 0; first < kStep; first += 4) {
+      float of_b[4][4];
+      b.read(column(), first, of_b);
+#pragma unroll
+      for (int half = 0; half < kHalves; ++half) {
         float of_a[4][4];
-        read_block<kAlongDepthA>(a, row_quad_ + 4 * half, v, of_a);
+        a.read(row(half), first, of_a);
 #pragma unroll
         for (int k = 0; k < 4; ++k)
 #pragma unroll
@@ -159,17 +144,21 @@ class RegisterTile {
 
   __device__ void put(float4* outputs) const {
 #pragma unroll
-    for (int half = 0; half < 2; ++half)
+    for (int half = 0; half < kHalves; ++half)
 #pragma unroll
       for (int i = 0; i < 4; ++i) {
         const auto& of = sum_[half][i];
-        outputs[output_slot(4 * (row_quad_ + 4 * half) + i, column_quad_)] = {of[0], of[1], of[2], of[3]};
+        outputs[Tile::output_slot(row(half) + i, column() / 4)] = {of[0], of[1], of[2], of[3]};
       }
   }
 
  private:
-  int row_quad_, column_quad_;
-  float sum_[2][4][4] = {};
+  static constexpr int kLanesPerRow = Tile::kWarpColumns / 4, kHalves = Tile::kWarpRows * Tile::kWarpColumns / (32 * 16);
+
+  __device__ static unsigned row(int half) { return Tile::first_row_of_warp() + threadIdx.x % 32 / kLanesPerRow * 4 + 16 * half; }
+  __device__ static unsigned column() { return Tile::first_column_of_warp() + threadIdx.x % kLanesPerRow * 4; }
+
+  float sum_[kHalves][4][4] = {};
 };
 
 }  // namespace skewbench::gemm

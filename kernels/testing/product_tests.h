@@ -3,6 +3,7 @@
 // A Case has a batch size `n` and a `problem`. The including test defines sizes(const Case&) and text(const Case&).
 #pragma once
 
+#include <bit>
 #include <functional>
 #include <string_view>
 
@@ -100,9 +101,13 @@ bool is_tf32(const Version<Arguments>& version) {
   return std::string_view(version.idea) == "tf32";
 }
 
-/// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product and rounds both
-/// operands by 2^-22, which adds 3 x 2. tf32 rounds both operands by up to 2^-11, which adds 2^-10, or 8192.
-constexpr double kFloat = 4, kThreeTf32 = kFloat + 6, kTf32 = kFloat + 8192;
+/// Error bounds in epsilon(float) times the sum of magnitudes. A float32 sum needs 4. 3xtf32 drops 2^-22 of a product and 2^-23 of each
+/// operand, which adds 4. tf32 truncates both operands by up to 2^-10, which adds 2^-9, or 16384.
+///
+/// Tensor cores also truncate their sums (Fasi, Higham, Mikaitis and Pranesh, "Numerical behavior of NVIDIA tensor cores", 2021). With one
+/// guard bit, an mma loses up to 1/2 for each of 8 aligned terms and 1 for each of two normalisations. A step of 3xtf32 has two mma with
+/// large terms. The emulator rounds to nearest, so only a GPU can confirm this part.
+constexpr double kFloat = 4, kTruncatedSums = 2 * 6, kThreeTf32 = kFloat + 4 + kTruncatedSums, kTf32 = kFloat + 16384 + kTruncatedSums;
 template <class Arguments>
 double bound_of(const Version<Arguments>& version) {
   return is_tf32(version) ? kTf32 : std::string_view(version.idea) == "3xtf32" ? kThreeTf32 : kFloat;
@@ -119,7 +124,7 @@ void exact_on_integers(const Version<Arguments>& version, const std::vector<Case
   }
 }
 
-/// Covers all combinations of bias and ReLU. Split and unsplit sums apply them in different kernels.
+/// Covers all combinations of bias and ReLU.
 template <class Arguments, class Case>
 void exact_with_every_extra(const Version<Arguments>& version, const std::vector<Case>& cases) {
   for (const auto& at : cases) {
@@ -186,7 +191,7 @@ void nan_propagates(const Version<Arguments>& version, const Case& at, Array Inp
   for (std::size_t position = 0; position < (clean.*operand).size(); position += 9) {
     SCOPED_TRACE(fmt::format("NaN at {}", position));
     Inputs in = clean;
-    (in.*operand)[position] = std::nanf("");
+    (in.*operand)[position] = std::bit_cast<float>(0x7FFFFFFF);  // a GPU's own NaN, which overflows if it is rounded as an integer
     const auto got = run(version, at, in, {false, true});
     const Array want = reference<Arguments>(at, in, {false, true});
     for (std::size_t i = 0; i < want.size(); ++i) ASSERT_TRUE(std::isnan(want[i]) ? std::isnan(got[i]) : got[i] == want[i]) << i;
@@ -247,6 +252,7 @@ bool add_tests(const std::string& suite, const device::Versions<Arguments>& vers
   add("AsyncCopiesSumInTheOrderOfRegisterTiles",
       [=] { same_sums(device::find_version(versions, "async_copies"), device::find_version(versions, "register_tiles"), shapes.random); });
   add("TheVendorIsExactOnIntegers", [=] { vendor_is_exact_on_integers(versions.vendor(), shapes.all); });
+  add("TheVendorWithTf32IsExactOnIntegers", [=] { vendor_is_exact_on_integers(tf32_vendor_of(Arguments{}), shapes.all); });
   return true;
 }
 
