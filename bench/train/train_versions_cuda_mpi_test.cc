@@ -36,7 +36,7 @@ Trained network_with(const std::string& operation, const std::string& idea) {
   return {"synthetic:12x12x1,4,16,4/lenet/group"};
 }
 
-/// The tf32 versions round their factors to 11 bits. All others are accurate to float32.
+/// The tf32 versions truncate their factors to 11 bits. All others are accurate to float32.
 bool is_coarse(const std::string& idea) { return idea == "tf32"; }
 
 /// |update on the device - update on the host| / |update on the host| of the two workers together.

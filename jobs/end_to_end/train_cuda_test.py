@@ -45,6 +45,11 @@ class Runs(CudaTest):
             self.assertEqual([key for key in BITS if others[key] != bits[key]], [], f"{ranks} ranks, {exchange}")
             self.assertRegex(environment["exchange"], f"^{name}")
 
+    def test_precision_selects_the_version_of_its_name(self):
+        found = {name: self.result({"precision": name}, 1)[0]["trajectory"] for name in ("fp32", "3xtf32", "tf32")}
+        self.assertEqual(len(set(found.values())), 3)
+        self.assertTrue(found["tf32"] == self.result({"kernels": "hand:linear=tf32"}, 1)[0]["trajectory"])
+
     def test_the_hosts_gradients_give_the_hosts_bits(self):
         device, _ = self.result({"kernels": "ref"}, 2)
         host, environment = self.result({"kernels": "ref", "device": "host"}, 2)

@@ -32,6 +32,7 @@ class PinnedBuffer {
 struct Choice {
   bool vendor = false;                         ///< use the vendor library where possible; fallbacks() lists the exceptions
   std::map<std::string, std::string> ideas{};  ///< forced version, by operation name
+  std::string precision = "fp32";              ///< "3xtf32" or "tf32" selects the version of that name in operations that have one
 };
 
 class Queue {
@@ -53,10 +54,15 @@ class Queue {
     const auto chosen = choice_.ideas.find(versions.name());
     if (chosen != choice_.ideas.end()) return find_version(versions, chosen->second);
     if (choice_.vendor && versions.vendor()) {
-      const std::string refusal = versions.vendor()->why_not(arguments);
-      if (refusal.empty()) return *versions.vendor();
+      const Version<Arguments>* vendor = versions.vendor();
+      if constexpr (requires { tf32_vendor_of(arguments); })
+        if (choice_.precision == "tf32") vendor = tf32_vendor_of(arguments);
+      const std::string refusal = vendor->why_not(arguments);
+      if (refusal.empty()) return *vendor;
       fallbacks_.try_emplace(versions.name(), refusal);
     }
+    for (const auto& version : versions)
+      if (version.idea == choice_.precision) return version;
     return preferred_version(versions, arguments);
   }
 

@@ -66,7 +66,7 @@ class Server:
         self._synchronise()
         return reply or ()
 
-    def _load(self, seed, threads, device):
+    def _load(self, seed, threads, device, precision="fp32"):
         try:
             import torch
         except ImportError as error:
@@ -75,6 +75,8 @@ class Server:
         from .torch_task import TaskRunner
 
         torch.set_num_threads(int(threads))
+        # By default, PyTorch allows TF32 in convolutions but not in matrix products.
+        torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
         if device != "cpu":
             if not torch.cuda.is_available():
                 raise Error(f"--device cuda: PyTorch {torch.__version__} of {sys.executable} cannot use a GPU")

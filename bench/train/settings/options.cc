@@ -47,7 +47,10 @@ const std::vector<OptionGroup>& case_options() {
         {"device", "host", "Compute device: host | cuda.", kCommon},
         {"kernels", "auto",
          "Kernel versions: auto (the device's defaults) | ref (reference loops on the host, accumulating in double). On cuda also hand "
-         "(same as auto) | vendor (cuDNN where available) | hand:OPERATION=VERSION,..."}}},
+         "(same as auto) | vendor (cuDNN where available) | hand:OPERATION=VERSION,..."},
+        {"precision", "fp32",
+         "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) | 3xtf32 (three tf32 "
+         "products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
        {{"eval-every", "1", "Epochs between evaluations. May be a fraction, or steps: 50steps."},
         {"eval-samples", "2000", "Size of the class-balanced test subset for intermediate evaluations."},

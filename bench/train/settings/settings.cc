@@ -89,6 +89,25 @@ device::Choice parse_kernels(const std::string& text, bool on_device) {
   return choice;
 }
 
+/// Returns --precision. Throws if the run's products would not have that precision.
+std::string read_precision(const Settings& settings) {
+  const Options& options = settings.options;
+  one_of(options, "precision", {"fp32", "3xtf32", "tf32"});
+  const std::string &precision = options.text("precision"), &kernels = options.text("kernels");
+  if (precision == "fp32") return precision;
+  REQUIRE(settings.on_device, "--precision {} requires --device cuda; the host supports fp32", precision);
+  REQUIRE(settings.has_images, "--precision {} applies to layers; {} has none", precision, options.text("model"));
+  REQUIRE(kernels != "ref", "--precision {} does not apply to --kernels ref, which computes on the host", precision);
+  REQUIRE(precision == "tf32" || !(settings.task || settings.kernels.vendor), "--precision {} is not available in {}; use fp32 or tf32",
+          precision, settings.task ? "PyTorch" : "cuDNN");
+  for (const auto& pinned : settings.kernels.ideas) {
+    const std::vector<std::string>& ideas = device::operations().at(pinned.first).ideas;
+    REQUIRE(std::find(ideas.begin(), ideas.end(), precision) == ideas.end(),
+            "--precision {} and --kernels {} both choose the version of {}", precision, kernels, pinned.first);
+  }
+  return precision;
+}
+
 /// Lists the algorithms whose entry sets this field, separated by commas.
 template <class Field>
 std::string algorithms_with(Field AlgorithmEntry::* field) {
@@ -256,6 +275,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(!is_quadratics || !settings.on_device, "--device {} computes in float32; quadratics are in double and stay on the host",
           options.text("device"));
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);
+  settings.kernels.precision = read_precision(settings);
   exchange::require_transport(options.text("exchange"), settings.on_device);
   one_of(options, "init", {"published", "fan-in", "pytorch"});
   one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean"});

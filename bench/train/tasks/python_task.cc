@@ -21,7 +21,10 @@ bool has_real_gpu(const Settings& settings) {
   if (!settings.on_device) return false;
   const std::string reason = device::why_unusable();
   REQUIRE(reason.empty(), "--device cuda: {}", reason);
-  return !device::properties().is_on_cpu;
+  const bool is_real = !device::properties().is_on_cpu;
+  REQUIRE(is_real || settings.kernels.precision == "fp32", "--precision {} with --task needs a GPU, but the device is emulated",
+          settings.kernels.precision);
+  return is_real;
 }
 
 TensorKind tensor_kind_named(const std::string& name) {
@@ -47,8 +50,9 @@ uint64_t checksum_of(const void* data, int64_t bytes) {
 PythonTask::PythonTask(const Settings& settings, int local_rank)
     : settings_(settings), is_on_gpu_(has_real_gpu(settings)), arena_(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE)),
       python_(settings.task->file, {settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
-  std::istringstream reply = call(fmt::format("load {} {} {}", settings.hyper.seed, settings.threads,
-                                              is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu"));
+  std::istringstream reply =
+      call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
+                       is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu", settings.kernels.precision));
   reply >> python_version_ >> pytorch_version_ >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
   reply = call("tensors");
   const std::string table = reply.str();
