@@ -22,6 +22,9 @@ struct Counts {
 /// Enables counting for subsequent launches, which slows them down. Independent of the settings.
 extern bool counts_launches;
 
+/// Kernels, copies, fills and graph launches that the host has enqueued. Stays 0 in a program that is linked for a GPU.
+inline uint64_t stream_operations = 0;
+
 /// Describes a completed launch.
 struct LaunchReport {
   const char* kernel;          ///< mangled

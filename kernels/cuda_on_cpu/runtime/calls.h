@@ -32,4 +32,7 @@ cudaError_t finish(cudaError_t error);
   const ::skewbench::cuda_on_cpu::Call call_; \
   if (call_.status() != cudaSuccess) return ::skewbench::cuda_on_cpu::finish(call_.status())
 
+#define RETURN_IF_FAILED(...) \
+  if (const cudaError_t error_ = (__VA_ARGS__); error_ != cudaSuccess) return ::skewbench::cuda_on_cpu::finish(error_)
+
 }  // namespace skewbench::cuda_on_cpu

@@ -10,6 +10,7 @@
 #include "kernels/cuda_on_cpu/machine/findings.h"
 #include "kernels/cuda_on_cpu/machine/registry.h"
 #include "kernels/cuda_on_cpu/runtime/calls.h"
+#include "kernels/cuda_on_cpu/runtime/capture.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
 
@@ -50,16 +51,20 @@ cudaError_t copy(void* to, const void* from, std::size_t bytes, cudaMemcpyKind k
   if (bytes == 0) return finish(cudaSuccess);
   const cudaError_t status = check_copy(to, from, bytes, kind);
   if (status != cudaSuccess) return finish(status);
-  OperationPointer operation;
+  if (is_pageable(to, bytes) || is_pageable(from, bytes)) {
+    RETURN_IF_FAILED(prohibit_in(stream));
+  }
+  std::function<void()> work;
   if (is_on_device(to) && is_pageable(from, bytes)) {
     const auto taken = std::make_shared<std::vector<std::byte>>(reach(from), reach(from) + bytes);
-    operation = enqueue(stream, [=] { std::memcpy(reach(to), taken->data(), bytes); });
+    work = [=] { std::memcpy(reach(to), taken->data(), bytes); };
   } else {
-    operation = enqueue(stream, [=] { std::memmove(reach(to), reach(from), bytes); });
+    work = [=] { std::memmove(reach(to), reach(from), bytes); };
     is_blocking |= is_pageable(to, bytes) || (!is_on_device(to) && !is_on_device(from));
   }
   if (is_on_device(to) && is_on_device(from)) is_blocking = false;
-  if (is_blocking) finish_operation(operation);
+  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemcpy, std::move(work)));
+  if (is_blocking) synchronise(stream);
   return finish(sticky_error());
 }
 
@@ -68,7 +73,7 @@ cudaError_t fill(void* to, int value, std::size_t bytes, cudaStream_t stream) {
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
   if (bytes == 0) return finish(cudaSuccess);
   if (!is_within_allocation(to, bytes)) return finish(cudaErrorInvalidValue);
-  enqueue(stream, [=] { std::memset(reach(to), value, bytes); });
+  RETURN_IF_FAILED(submit(stream, cudaGraphNodeTypeMemset, [=] { std::memset(reach(to), value, bytes); }));
   return finish(sticky_error());
 }
 

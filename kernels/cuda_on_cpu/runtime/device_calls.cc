@@ -8,6 +8,7 @@
 #include "kernels/cuda_on_cpu/machine/findings.h"
 #include "kernels/cuda_on_cpu/machine/settings.h"
 #include "kernels/cuda_on_cpu/runtime/calls.h"
+#include "kernels/cuda_on_cpu/runtime/capture.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
 
@@ -147,6 +148,13 @@ constexpr ErrorText kErrors[] = {
     TEXT(cudaErrorLaunchFailure, "unspecified launch failure"),
     TEXT(cudaErrorNotPermitted, "operation not permitted"),
     TEXT(cudaErrorNotSupported, "operation not supported"),
+    TEXT(cudaErrorIllegalState, "the operation cannot be performed in the present state"),
+    TEXT(cudaErrorStreamCaptureUnsupported, "operation not permitted when stream is capturing"),
+    TEXT(cudaErrorStreamCaptureInvalidated, "operation failed due to a previous error during capture"),
+    TEXT(cudaErrorStreamCaptureIsolation, "dependency created on uncaptured work in another stream"),
+    TEXT(cudaErrorStreamCaptureImplicit, "operation would make the legacy stream depend on a capturing blocking stream"),
+    TEXT(cudaErrorStreamCaptureWrongThread, "attempt to terminate a thread-local capture sequence from another thread"),
+    TEXT(cudaErrorGraphExecUpdateFailure, "the graph update was not performed"),
     TEXT(cudaErrorUnknown, "unknown error"),
 };
 #undef TEXT
@@ -223,6 +231,7 @@ cudaError_t cudaDeviceGetAttribute(int* value, cudaDeviceAttr attribute, int dev
 
 cudaError_t cudaDeviceSynchronize() {
   ENTER_CALL();
+  RETURN_IF_FAILED(prohibit_in_all());
   synchronise_all();
   return finish(sticky_error());
 }

@@ -10,7 +10,7 @@
 #include "kernels/cuda_on_cpu/machine/registry.h"
 #include "kernels/cuda_on_cpu/machine/report.h"
 #include "kernels/cuda_on_cpu/runtime/calls.h"
-#include "kernels/cuda_on_cpu/runtime/streams.h"
+#include "kernels/cuda_on_cpu/runtime/capture.h"
 
 namespace skewbench::cuda_on_cpu {
 namespace {
@@ -90,8 +90,7 @@ cudaError_t start(const void* host_function, dim3 grid, dim3 block, void** argum
     to[1] = sizes[i].y;
     to[2] = sizes[i].z;
   }
-  enqueue(stream, [queued] { run_grid(queued->launch); });
-  return finish(cudaSuccess);
+  return finish(submit(stream, cudaGraphNodeTypeKernel, [queued] { run_grid(queued->launch); }));
 }
 
 }  // namespace

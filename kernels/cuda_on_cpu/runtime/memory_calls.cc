@@ -2,6 +2,7 @@
 #include <cstring>
 
 #include "kernels/cuda_on_cpu/runtime/calls.h"
+#include "kernels/cuda_on_cpu/runtime/capture.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
 
@@ -11,6 +12,7 @@ extern "C" {
 
 cudaError_t cudaMalloc(void** pointer, std::size_t bytes) {
   ENTER_CALL();
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (pointer == nullptr) return finish(cudaErrorInvalidValue);
   *pointer = nullptr;
   if (bytes == 0) return finish(cudaSuccess);
@@ -23,6 +25,7 @@ cudaError_t cudaMalloc(void** pointer, std::size_t bytes) {
 // Waits for the device, as on a GPU.
 cudaError_t cudaFree(void* pointer) {
   ENTER_CALL();
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (pointer == nullptr) return finish(cudaSuccess);
   synchronise_all();
   return finish(release_device(reinterpret_cast<uint64_t>(pointer)) ? cudaSuccess : cudaErrorInvalidValue);
@@ -47,6 +50,7 @@ cudaError_t cudaMemGetInfo(std::size_t* free_bytes, std::size_t* total) {
 
 cudaError_t cudaMallocHost(void** pointer, std::size_t bytes) {
   ENTER_CALL();
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (pointer == nullptr) return finish(cudaErrorInvalidValue);
   *pointer = nullptr;
   if (bytes == 0) return finish(cudaSuccess);
@@ -56,6 +60,7 @@ cudaError_t cudaMallocHost(void** pointer, std::size_t bytes) {
 
 cudaError_t cudaFreeHost(void* pointer) {
   ENTER_CALL();
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (pointer == nullptr) return finish(cudaSuccess);
   synchronise_all();
   return finish(release_pinned(pointer) ? cudaSuccess : cudaErrorInvalidValue);

@@ -135,6 +135,8 @@ bool is_stream(cudaStream_t stream) {
 
 cudaStream_t create_stream(bool waits_for_default_stream) { return *all().created.insert(new CUstream_st{waits_for_default_stream}).first; }
 
+bool waits_for_default_stream(cudaStream_t stream) { return find(stream).waits_for_default_stream; }
+
 void destroy_stream(cudaStream_t stream) {
   all().created.erase(stream);
   delete stream;

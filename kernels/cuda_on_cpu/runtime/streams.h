@@ -28,6 +28,7 @@ struct Operation {
 /// Whether the handle is valid. The null stream and CUDA's default-stream constants are.
 bool is_stream(cudaStream_t stream);
 cudaStream_t create_stream(bool waits_for_default_stream);
+bool waits_for_default_stream(cudaStream_t stream);
 void destroy_stream(cudaStream_t stream);  ///< queued work still executes
 
 /// Adds work, which may touch device memory and must not call the runtime. `also_after` may be null.

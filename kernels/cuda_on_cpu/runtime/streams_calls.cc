@@ -3,6 +3,7 @@
 
 #include "kernels/cuda_on_cpu/machine/findings.h"
 #include "kernels/cuda_on_cpu/runtime/calls.h"
+#include "kernels/cuda_on_cpu/runtime/capture.h"
 #include "kernels/cuda_on_cpu/runtime/streams.h"
 
 using namespace skewbench::cuda_on_cpu;
@@ -36,6 +37,7 @@ cudaError_t cudaStreamDestroy(cudaStream_t stream) {
   ENTER_CALL();
   if (!is_stream(stream) || stream == nullptr || stream == cudaStreamLegacy || stream == cudaStreamPerThread)
     return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_in(stream));
   destroy_stream(stream);
   return finish(cudaSuccess);
 }
@@ -43,6 +45,8 @@ cudaError_t cudaStreamDestroy(cudaStream_t stream) {
 cudaError_t cudaStreamSynchronize(cudaStream_t stream) {
   ENTER_CALL();
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_in(stream));
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   synchronise(stream);
   return finish(sticky_error());
 }
@@ -50,6 +54,8 @@ cudaError_t cudaStreamSynchronize(cudaStream_t stream) {
 cudaError_t cudaStreamQuery(cudaStream_t stream) {
   ENTER_CALL();
   if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_in(stream));
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (!is_idle(stream)) return cudaErrorNotReady;  // not stored as the last error
   return finish(sticky_error());
 }
@@ -58,6 +64,7 @@ cudaError_t cudaStreamWaitEvent(cudaStream_t stream, cudaEvent_t event, unsigned
   ENTER_CALL();
   if (!is_stream(stream) || !is_event(event)) return finish(cudaErrorInvalidResourceHandle);
   if (flags != cudaEventWaitDefault) return finish(cudaErrorInvalidValue);
+  RETURN_IF_FAILED(prohibit_in(stream, cudaErrorStreamCaptureIsolation));
   if (event->recorded != nullptr) enqueue(stream, nullptr, event->recorded);
   return finish(cudaSuccess);
 }
@@ -79,6 +86,7 @@ cudaError_t cudaEventDestroy(cudaEvent_t event) {
 cudaError_t cudaEventRecord(cudaEvent_t event, cudaStream_t stream) {
   ENTER_CALL();
   if (!is_event(event) || !is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_in(stream, cudaErrorNotSupported));  // CUDA allows it, for graphs of several streams
   event->recorded = enqueue(stream, nullptr);
   return finish(cudaSuccess);
 }
@@ -86,6 +94,7 @@ cudaError_t cudaEventRecord(cudaEvent_t event, cudaStream_t stream) {
 cudaError_t cudaEventSynchronize(cudaEvent_t event) {
   ENTER_CALL();
   if (!is_event(event)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   finish_operation(event->recorded);
   return finish(sticky_error());
 }
@@ -93,6 +102,7 @@ cudaError_t cudaEventSynchronize(cudaEvent_t event) {
 cudaError_t cudaEventQuery(cudaEvent_t event) {
   ENTER_CALL();
   if (!is_event(event)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_unsafe_call());
   if (!is_finished(event->recorded)) return cudaErrorNotReady;
   return finish(sticky_error());
 }

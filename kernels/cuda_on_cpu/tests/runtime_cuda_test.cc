@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <cstring>
+#include <functional>
+#include <utility>
 #include <vector>
 
 #include "kernels/cuda_on_cpu/machine/counts.h"
@@ -252,6 +254,84 @@ TEST(Counts, BytesOfAKernel) {
     EXPECT_GE(counts.instructions, times * 40 * 20);  // ten stores and the ten values at least
   }
   EXPECT_EQ(cudaFree(data.floats), cudaSuccess);
+}
+
+// Stream 0 writes 1, stream 1 then writes 2, and stream 0 reads the result.
+TEST_F(Runtime, EitherMissingWaitBetweenStreamsShows) {
+  const Order order = std::exchange(settings().order, Order::reversed);
+  for (const int omitted : {-1, 0, 1}) {
+    for (const int k : {0, 1}) {
+      EXPECT_EQ(set(k == 0 ? 1 : 2, streams_[k]), cudaSuccess);
+      EXPECT_EQ(cudaEventRecord(events_[k], streams_[k]), cudaSuccess);
+      if (k == omitted) continue;
+      EXPECT_EQ(cudaStreamWaitEvent(streams_[1 - k], events_[k], 0), cudaSuccess);
+    }
+    EXPECT_EQ(fetch(streams_[0]), cudaSuccess);
+    EXPECT_EQ(cudaStreamSynchronize(streams_[0]), cudaSuccess);
+    EXPECT_EQ(*host_, omitted < 0 ? 0x02020202 : 0x01010101) << "without wait " << omitted;
+    EXPECT_EQ(cudaDeviceSynchronize(), cudaSuccess);
+  }
+  settings().order = order;
+}
+
+TEST_F(Runtime, AGraphRunsOnlyWhenLaunchedAndAnUpdateAffectsOnlyLaterLaunches) {
+  const cudaStream_t stream = streams_[0];
+  const auto capture = [&](std::initializer_list<unsigned char> bytes) {
+    cudaGraph_t graph = nullptr;
+    EXPECT_EQ(cudaStreamBeginCapture(stream, cudaStreamCaptureModeGlobal), cudaSuccess);
+    for (const unsigned char byte : bytes) EXPECT_EQ(set(byte, stream), cudaSuccess);
+    EXPECT_EQ(fetch(stream), cudaSuccess);
+    EXPECT_EQ(cudaStreamEndCapture(stream, &graph), cudaSuccess);
+    return graph;
+  };
+  const auto result = [&] { return cudaDeviceSynchronize() == cudaSuccess ? *host_ : 0; };
+  const uint64_t before = stream_operations;
+  const cudaGraph_t graphs[] = {capture({1}), capture({2}), capture({3, 4})};
+  cudaGraphExec_t executable = nullptr;
+  cudaGraphExecUpdateResultInfo info;
+  ASSERT_EQ(cudaGraphInstantiate(&executable, graphs[0], 0), cudaSuccess);
+  EXPECT_EQ(result(), -1);
+  EXPECT_EQ(cudaGraphLaunch(executable, stream), cudaSuccess);
+  EXPECT_EQ(cudaGraphExecUpdate(executable, graphs[1], &info), cudaSuccess);
+  EXPECT_EQ(cudaGraphExecUpdate(executable, graphs[2], &info), cudaErrorGraphExecUpdateFailure);
+  EXPECT_EQ(result(), 0x01010101);
+  EXPECT_EQ(cudaGraphLaunch(executable, stream), cudaSuccess);
+  EXPECT_EQ(cudaGraphExecDestroy(executable), cudaSuccess);
+  for (const cudaGraph_t graph : graphs) EXPECT_EQ(cudaGraphDestroy(graph), cudaSuccess);
+  EXPECT_EQ(result(), 0x02020202);
+  EXPECT_EQ(stream_operations - before, 2u);
+}
+
+TEST_F(Runtime, AProhibitedCallInvalidatesTheCapture) {
+  cudaStream_t stream = nullptr;
+  ASSERT_EQ(cudaStreamCreate(&stream), cudaSuccess);
+  ASSERT_EQ(cudaEventRecord(events_[0], streams_[0]), cudaSuccess);
+  void* memory = nullptr;
+  constexpr cudaError_t kUnsupported = cudaErrorStreamCaptureUnsupported;
+  const std::pair<cudaError_t, std::function<cudaError_t()>> calls[] = {
+      {kUnsupported, [&] { return cudaMalloc(&memory, 4); }},
+      {kUnsupported, [&] { return cudaMallocHost(&memory, 4); }},
+      {kUnsupported, [&] { return cudaFree(device_); }},
+      {kUnsupported, [&] { return cudaFreeHost(host_); }},
+      {kUnsupported, [&] { return cudaStreamSynchronize(stream); }},
+      {kUnsupported, [&] { return cudaStreamQuery(stream); }},
+      {kUnsupported, [&] { return cudaDeviceSynchronize(); }},
+      {kUnsupported, [&] { return cudaEventSynchronize(events_[0]); }},
+      {kUnsupported, [&] { return cudaEventQuery(events_[0]); }},
+      {kUnsupported, [&] { return cudaMemcpyAsync(&memory, device_, 4, cudaMemcpyDeviceToHost, stream); }},
+      {cudaErrorStreamCaptureIsolation, [&] { return cudaStreamWaitEvent(stream, events_[0], 0); }},
+      {cudaErrorStreamCaptureImplicit, [&] { return set(1, nullptr); }}};
+  for (const auto& call : calls) {
+    SCOPED_TRACE(&call - calls);
+    cudaGraph_t graph = nullptr;
+    ASSERT_EQ(cudaStreamBeginCapture(stream, cudaStreamCaptureModeThreadLocal), cudaSuccess);
+    EXPECT_EQ(call.second(), call.first);
+    EXPECT_EQ(set(1, stream), cudaErrorStreamCaptureInvalidated);
+    EXPECT_EQ(cudaStreamEndCapture(stream, &graph), cudaErrorStreamCaptureInvalidated);
+    EXPECT_EQ(set(1, stream), cudaSuccess);
+  }
+  EXPECT_EQ(cudaStreamBeginCapture(nullptr, cudaStreamCaptureModeGlobal), kUnsupported);
+  EXPECT_EQ(cudaStreamDestroy(stream), cudaSuccess);
 }
 
 }  // namespace
