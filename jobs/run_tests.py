@@ -146,7 +146,8 @@ def cuda_runs(root, build, full, cuda):
         program, source = build / ("gpu" if cuda == "gpu" else "cuda_on_cpu") / "tests" / name, root / f"{name}.cc"
         if cuda == "gpu" and name.startswith("kernels/cuda_on_cpu/"):
             continue
-        for order in ORDERS if cuda == "on_cpu" and (full or name.startswith("kernels/")) else ORDERS[:1]:
+        usual = environment_line(source, full).get("SKEWBENCH_CUDA_ORDER", ORDERS[0])
+        for order in ORDERS if cuda == "on_cpu" and (full or name.startswith("kernels/")) else [usual]:
             for run in program_runs(name, program, source, full):
                 run.name += f", {order}" if cuda == "on_cpu" else " on the GPU"
                 run.environment = environment_line(source, full) | ({"SKEWBENCH_CUDA_ORDER": order} if cuda == "on_cpu" else {})

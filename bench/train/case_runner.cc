@@ -78,6 +78,10 @@ std::string describe_fallbacks(const device::Queue& queue) {
   return text;
 }
 
+std::string describe_streams(const device::Queue& queue) {
+  return fmt::format("{} stream{}", queue.streams(), queue.streams() == 1 ? "" : "s");
+}
+
 /// "host", or the device's name.
 std::string describe_device(const device::Queue* queue) { return queue ? device::properties().name : "host"; }
 
@@ -243,7 +247,9 @@ class TypedCaseRunner : public CaseRunner {
     return fmt::format("{} of {} workers{}; {} parameters; {} steps; {} rank{}{}{}{}", settings_.topology.name, settings_.workers, text,
                        ctx_.task().layout().parameters(), steps_, communicator_.size(), communicator_.size() == 1 ? "" : "s",
                        settings_.threads > 1 ? fmt::format(" of {} threads", settings_.threads) : "",
-                       trainer_.queue() ? fmt::format(" on {}, {}", describe_device(trainer_.queue()), exchange_.transport().name()) : "",
+                       trainer_.queue() ? fmt::format(" on {}, {}, {}", describe_device(trainer_.queue()),
+                                                      describe_streams(*trainer_.queue()), exchange_.transport().name())
+                                        : "",
                        cores_.is_oversubscribed ? " on fewer cores: timings are unreliable" : "");
   }
 
@@ -261,6 +267,8 @@ class TypedCaseRunner : public CaseRunner {
     if (data_.python) description.environment.emplace_back("python", data_.python->python_version());
     if (data_.python) description.environment.emplace_back("pytorch", data_.python->pytorch_version());
     if (settings_.threads > 1) description.environment.emplace_back("threads", fmt::format("{}", settings_.threads));
+    if (trainer_.queue()) description.environment.emplace_back("cuda_streams", format(trainer_.queue()->streams()));
+    if (trainer_.queue()) description.environment.emplace_back("cuda_graph", settings_.cuda_graph ? "on" : "off");
     if (settings_.preflight) description.environment.emplace_back("preflight", preflight_);
     if (!past_.history.empty()) description.environment.emplace_back("continued", past_.history);
     if (!warning_.empty()) description.environment.emplace_back("warning", warning_);

@@ -79,13 +79,14 @@ class Context {
   /// exchange must use the same memory.
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
-        sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), gradient_(memory(), layout_.size()),
-        distance_(memory(), 1), loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
+        sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), distance_(memory(), 1),
+        loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
     memory().upload(initial_.data(), start.data(), layout_.size() * static_cast<int64_t>(sizeof(T)));
     for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
+    gradients_.emplace_back(memory(), layout_.size());
     task.between_layers = [this] {
       double& exchanging = meter().seconds.exchange;
       const double before = exchanging;
@@ -146,12 +147,19 @@ class Context {
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
 
   const T* initial() const { return initial_.data(); }
-  T* gradient() { return gradient_.data(); }  ///< one scratch vector per rank
+  /// Returns a scratch vector. Workers that run in parallel get different ones, so ask for it inside their loop.
+  T* gradient() {
+    const std::size_t turn = memory().on_device() ? memory().queue().turn() : 0;
+    while (gradients_.size() <= turn) gradients_.emplace_back(memory());
+    return gradients_[turn].at_least(layout_.size());
+  }
 
   template <class Action>
   void for_each_worker(Action action) const {  ///< action(i) for the local workers, ascending
     for (int i = first(); i < last(); ++i) action(i);
   }
+  /// The same, but a device may overlap the workers. action(i) may write only gradient() and vectors that no other worker uses.
+  void for_each_worker_in_parallel(const std::function<void(int)>& action) const { device::take_turns(memory(), first(), last(), action); }
 
   /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
@@ -358,7 +366,8 @@ class Context {
 
   static constexpr std::size_t kMaxPendingLosses = 1024;
   sgd::DeviceLayout sgd_layout_;
-  Buffer<T> initial_, gradient_;
+  Buffer<T> initial_;
+  std::vector<Buffer<T>> gradients_;  // [stream]
   Buffer<double> distance_;
   std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
   int loss_sum_;
@@ -411,6 +420,7 @@ class LocalStep {
 
 /// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i), then sets x_i <- sum_j w_ij half_j over i and its
 /// in-neighbours (comm/gossip/gossip.cc). A round can carry several vectors. Local running statistics are copied from the source.
+/// prepare(i) follows the rule of Context::for_each_worker_in_parallel().
 template <class T>
 struct GossipAverage : gossip::Gossip<T> {
   /// `weights` overrides the topology's mixing weights, with one matrix per graph.

@@ -78,6 +78,8 @@ int run(int argc, char** argv) {
     settings.variant = line.variant;
     settings.preflight = line.preflight;
     settings.threads = line.threads;
+    settings.cuda_graph = line.cuda_graph;
+    settings.cuda_streams = line.cuda_streams;
     const std::string out = line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;
     return train(*start_case(settings, out, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator, line.checkpoints));
   } catch (const AgreedError& error) {

@@ -21,8 +21,17 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
     const std::string no_vendor = settings.kernels.vendor ? device::why_no_cudnn() : "";
     REQUIRE(no_vendor.empty(), "--kernels vendor: {}", no_vendor);
     queue = std::make_unique<device::Queue>(settings.kernels);
+    queue->use_graphs(settings.cuda_graph);
   });
   return queue;
+}
+
+/// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory. The rest is left for
+/// what is allocated later: messages, workspaces, graphs and evaluations.
+void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int ranks_on_host) {
+  if (bytes_per_stream == 0) return;
+  const int64_t budget = device::free_bytes() / 4 / ceil_div(ranks_on_host, device::count());
+  for (int added = 1; added < wanted && added * bytes_per_stream <= budget; ++added) queue.add_stream();
 }
 
 }  // namespace
@@ -46,6 +55,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   meter_.clock.start(state_, placement_, settings_.speeds);
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
+  const int ranks_on_host = queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     task_->use_memory(state_.memory());
@@ -63,6 +73,9 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
     }
     algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
+    if (queue_)
+      add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()), task_->bytes_per_stream(settings.hyper.batch),
+                  ranks_on_host);
   });
 }
 

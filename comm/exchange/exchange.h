@@ -23,6 +23,7 @@
 #include "comm/exchange/transport.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/memory.h"
+#include "kernels/device/queue.h"
 #include "kernels/device/state.h"
 
 namespace skewbench::exchange {
@@ -84,12 +85,13 @@ class Exchange {
   void release();
 
   /// Overlaps computation with communication. Calls prepare(i) for workers with remote receivers, then begin(), then prepare(i) for the
-  /// other workers while messages are in flight, then end().
+  /// other workers while messages are in flight, then end(). On a device each group may run concurrently (Queue::take_turns).
   template <class Prepare, class Begin, class End>
   void overlap(int64_t phase, Prepare prepare, Begin begin, End end) const {
     const auto prepare_those = [&](bool with_remote_receivers) {
-      for (int i = placement_.first(); i < placement_.last(); ++i)
+      device::take_turns(memory(), placement_.first(), placement_.last(), [&](int i) {
         if (crosses(phase, i) == with_remote_receivers) prepare(i);
+      });
     };
     prepare_those(true);
     begin();

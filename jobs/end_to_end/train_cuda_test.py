@@ -24,9 +24,9 @@ class CudaTest(TrainTest):
         """A single rank runs without the launcher, which takes a second to exit."""
         self.assert_refused(sentence, *words(SMALL | options), ranks=ranks if ranks > 1 else None, environment=UNCHECKED | environment)
 
-    def result(self, options, ranks):
+    def result(self, options, ranks, **variables):
         arguments = words({**SMALL, "trajectory": "", **options, "out": str(self.folder / "x.h5")})
-        code, _, errors = self.run_train(*arguments, ranks=ranks if ranks > 1 else None, environment=UNCHECKED)
+        code, _, errors = self.run_train(*arguments, ranks=ranks if ranks > 1 else None, environment=UNCHECKED | variables)
         self.assertIn(code, (0, [0] * ranks), errors)
         with h5py.File(self.folder / "x.h5", "r") as file:
             bits = {name: file[name][()].tobytes() for name in BITS}
@@ -49,6 +49,12 @@ class Runs(CudaTest):
         found = {name: self.result({"precision": name}, 1)[0]["trajectory"] for name in ("fp32", "3xtf32", "tf32")}
         self.assertEqual(len(set(found.values())), 3)
         self.assertTrue(found["tf32"] == self.result({"kernels": "hand:linear=tf32"}, 1)[0]["trajectory"])
+
+    def test_graphs_streams_and_short_memory_keep_the_bits(self):
+        runs = [self.result({"cuda-graph": "off", "cuda-streams": "1"}, 1), self.result({"cuda-streams": "9"}, 1),
+                self.result({}, 1, SKEWBENCH_CUDA_MEMORY="900000")]
+        self.assertEqual([(used["cuda_graph"], used["cuda_streams"]) for _, used in runs], [("off", "1"), ("on", "4"), ("on", "2")])
+        self.assertEqual([key for bits, _ in runs for key in BITS if bits[key] != runs[0][0][key]], [])
 
     def test_the_hosts_gradients_give_the_hosts_bits(self):
         device, _ = self.result({"kernels": "ref"}, 2)
@@ -84,6 +90,11 @@ class Refusals(CudaTest):
 
     def test_two_ranks_on_one_gpu_with_nccl(self):
         self.refuse("NCCL needs one GPU per rank, but ranks 0 and 1 share GPU", {"exchange": "nccl"}, SKEWBENCH_CUDA_SHARED_DEVICE="1")
+
+    def test_graph_and_stream_options(self):
+        self.refuse("--cuda-graph must be on or off, not yes", {"cuda-graph": "yes"}, ranks=1)
+        self.refuse("--cuda-streams must be from 1 to 32, not 0", {"cuda-streams": "0"}, ranks=1)
+        self.refuse("--cuda-streams 2 requires --device cuda", {"cuda-streams": "2", "device": "host"}, ranks=1)
 
     def test_no_cudnn(self):
         self.refuse("--kernels vendor: .*", {"kernels": "vendor"}, ranks=1)

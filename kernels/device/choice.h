@@ -4,6 +4,7 @@
 #include <initializer_list>
 #include <map>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <vector>
 
@@ -56,12 +57,11 @@ inline std::string why_not_floats(std::initializer_list<Named> arrays) {
 
 /// Finds a version by name. If there is none, throws an Error that lists the known versions.
 template <class Arguments>
-const Version<Arguments>& find_version(const Versions<Arguments>& versions, const std::string& idea) {
-  std::string known;
-  for (const auto& version : versions) {
+const Version<Arguments>& find_version(const Versions<Arguments>& versions, std::string_view idea) {
+  for (const auto& version : versions)
     if (version.idea == idea) return version;
-    known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
-  }
+  std::string known;
+  for (const auto& version : versions) known += fmt::format("{}v{} {}", known.empty() ? "" : ", ", version.number, version.idea);
   fail("{} has no version '{}'. Known: {}", versions.name(), idea, known);
 }
 

@@ -14,6 +14,8 @@ Properties properties() { fail_without_cuda(); }
 int count() { fail_without_cuda(); }
 void* allocate(int64_t) { fail_without_cuda(); }
 void release(void*) noexcept {}
+int64_t releases() { fail_without_cuda(); }
+int64_t free_bytes() { fail_without_cuda(); }
 IpcAddress export_memory(const void*) { fail_without_cuda(); }
 void* allocate_pinned(int64_t) { fail_without_cuda(); }
 void release_pinned(void*) noexcept {}
@@ -22,6 +24,9 @@ void copy_to_host(void*, const void*, int64_t, Stream) { fail_without_cuda(); }
 void copy_on_device(void*, const void*, int64_t, Stream) { fail_without_cuda(); }
 void fill_bytes(void*, int, int64_t, Stream) { fail_without_cuda(); }
 void wait(Stream) { fail_without_cuda(); }
+Graph::~Graph() = default;
+void Graph::capture(Stream, const std::function<void()>&) { fail_without_cuda(); }
+void Graph::launch(Stream) { fail_without_cuda(); }
 OwnedStream::OwnedStream() { fail_without_cuda(); }
 OwnedStream::~OwnedStream() = default;
 Event::Event() { fail_without_cuda(); }

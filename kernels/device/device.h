@@ -7,12 +7,14 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
 #include "kernels/device/launch.h"
 
 struct CUevent_st;
+struct CUgraphExec_st;
 
 namespace skewbench::device {
 
@@ -44,6 +46,8 @@ int count();              ///< number of devices visible to this process
 /// Allocates 256-byte aligned device memory. Returns null for zero bytes. Throws if out of memory.
 void* allocate(int64_t bytes);
 void release(void* pointer) noexcept;
+int64_t releases();    ///< allocations released so far; while it stays the same, no device pointer has become invalid
+int64_t free_bytes();  ///< device memory that no process has allocated
 /// Allocates page-locked host memory, which asynchronous copies require.
 void* allocate_pinned(int64_t bytes);
 void release_pinned(void* pointer) noexcept;
@@ -84,6 +88,22 @@ class Event {
 
  private:
   CUevent_st* event_ = nullptr;
+};
+
+/// A CUDA graph: recorded work that one launch repeats, with the same addresses and kernel arguments.
+class Graph {
+ public:
+  Graph() = default;
+  ~Graph();
+  Graph(const Graph&) = delete;
+  Graph& operator=(const Graph&) = delete;
+  /// Records what work() enqueues on `stream`, without executing it. Replaces the previous recording, except for launches in flight.
+  /// Throws if work() allocates, frees or waits. The stream remains usable.
+  void capture(Stream stream, const std::function<void()>& work);
+  void launch(Stream stream);  ///< on the stream that captured it (counters.h)
+
+ private:
+  CUgraphExec_st* executable_ = nullptr;
 };
 
 /// `size` elements of device memory, not initialised.

@@ -1,8 +1,10 @@
 #include "kernels/device/device.h"
 
+#include <atomic>
 #include <bit>
 #include <cstring>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <optional>
 
@@ -23,6 +25,7 @@ struct Allocations {
   };
   std::mutex mutex;
   std::map<const void*, Entry, std::greater<>> entries;
+  std::atomic<int64_t> releases = 0;
 };
 
 Allocations& allocations() {
@@ -113,10 +116,8 @@ void* allocate(int64_t bytes) {
   void* pointer = nullptr;
   const cudaError_t error = cudaMalloc(&pointer, static_cast<std::size_t>(bytes));
   if (error == cudaErrorMemoryAllocation) {
-    std::size_t free_bytes = 0, total = 0;
     (void)cudaGetLastError();
-    CUDA_CALL(cudaMemGetInfo(&free_bytes, &total));
-    fail("not enough device memory: {} bytes requested, {} of {} are free{}{}", bytes, free_bytes, total,
+    fail("not enough device memory: {} bytes requested, {} of {} are free{}{}", bytes, free_bytes(), properties().memory_bytes,
          error_context().empty() ? "" : ", ", error_context());
   }
   if (error != cudaSuccess) cuda_failed("cudaMalloc", error, __FILE__, __LINE__);
@@ -129,7 +130,16 @@ void release(void* pointer) noexcept {
   std::unique_lock lock(allocations().mutex);
   const auto entry = allocations().entries.extract(pointer);
   lock.unlock();
+  if (entry) ++allocations().releases;
   if (!entry || !entry.mapped().exported) (void)cudaFree(pointer);
+}
+
+int64_t releases() { return allocations().releases; }
+
+int64_t free_bytes() {
+  std::size_t unused = 0, total = 0;
+  CUDA_CALL(cudaMemGetInfo(&unused, &total));
+  return static_cast<int64_t>(unused);
 }
 
 IpcAddress export_memory(const void* pointer) {
@@ -212,5 +222,32 @@ double Event::seconds_since(Event& start) {
   CUDA_CALL(cudaEventElapsedTime(&milliseconds, start.event_, event_));
   return milliseconds * 1e-3;
 }
+
+Graph::~Graph() {
+  if (executable_) (void)cudaGraphExecDestroy(executable_);  // launches in flight still complete
+}
+
+void Graph::capture(Stream stream, const std::function<void()>& work) {
+  CUDA_CALL(cudaStreamBeginCapture(stream, cudaStreamCaptureModeThreadLocal));  // threads of NCCL and MPI may call CUDA meanwhile
+  cudaGraph_t graph = nullptr;
+  try {
+    work();
+  } catch (...) {
+    if (cudaStreamEndCapture(stream, &graph) == cudaSuccess) (void)cudaGraphDestroy(graph);
+    (void)cudaGetLastError();
+    throw;
+  }
+  CUDA_CALL(cudaStreamEndCapture(stream, &graph));
+  const std::unique_ptr<CUgraph_st, cudaError_t (*)(cudaGraph_t)> owner(graph, cudaGraphDestroy);
+  if (executable_) {  // an update avoids a second instantiation, but CUDA may refuse it
+    cudaGraphExecUpdateResultInfo info{};
+    if (cudaGraphExecUpdate(executable_, graph, &info) == cudaSuccess) return;
+    (void)cudaGetLastError();
+    CUDA_CALL(cudaGraphExecDestroy(std::exchange(executable_, nullptr)));
+  }
+  CUDA_CALL(cudaGraphInstantiate(&executable_, graph, 0));
+}
+
+void Graph::launch(Stream stream) { CUDA_CALL(cudaGraphLaunch(executable_, stream)); }
 
 }  // namespace skewbench::device

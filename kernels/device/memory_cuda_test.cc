@@ -1,10 +1,10 @@
-// Tests of device memory (asynchronous copies complete in order) and of the queue's choice of kernel versions.
+// Tests of device memory (asynchronous copies complete in order), of the queue's choice of kernel versions, and of routines.
 #include "kernels/device/memory.h"
 
 #include <numeric>
 
 #include "kernels/device/ipc.h"
-#include "kernels/device/queue.h"
+#include "kernels/device/routines.h"
 #include "kernels/testing/device_arrays.h"
 
 namespace skewbench {
@@ -138,6 +138,48 @@ TEST(QueueCuda, AVersionThatWasNamedDoesNotFallBack) {
   EXPECT_EQ(refusal([] { written({.ideas = {{"number", "even"}}}, 5); }), "number v2 even: an odd number");
   EXPECT_THROW(written({.ideas = {{"number", "even"}}}, 5), device::UnsupportedProblem);
   EXPECT_EQ(refusal([] { written({.ideas = {{"number", "odd"}}}, 5); }), "number has no version 'odd'. Known: v1 any, v2 even");
+}
+
+TEST(RoutinesCuda, ChooseOncePerSizeAndAlignment) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  device::Routines routines;
+  Buffer<int32_t> out{Memory(queue), 5};
+  for (const int value : {4, 5, 4, 5})
+    for (const std::size_t at : {0u, 1u, 4u}) {
+      routines.run(queue, {{value}, {out.data() + at}}, [&] { queue.launch(numbers(), {value, out.data() + at}); });
+      EXPECT_EQ(download(out, Memory(queue))[at] & 0xFF, value == 4 ? 2 : 1);
+    }
+  EXPECT_EQ(queue.counts().choices, 4);
+}
+
+TEST(RoutinesCuda, RunWithoutAGraphBeyondTheLimit) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  device::Routines routines;
+  constexpr int64_t kGraphs = device::Routines::kMaxGraphs;
+  Buffer<int32_t> out{Memory(queue), kGraphs + 20};
+  for (int32_t* at = out.data(); at < out.data() + out.size(); ++at)
+    routines.replay(queue, {{}, {at}}, [&] { queue.launch(numbers(), {4, at}); });
+  EXPECT_EQ(download(out, Memory(queue)), std::vector<int32_t>(kGraphs + 20, 0x02020202));
+  EXPECT_EQ(queue.counts().captures, kGraphs);
+}
+
+TEST(RoutinesCuda, RecoverFromAFailedCaptureAndARefusedUpdate) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  device::Routines routines;
+  Buffer<int32_t> out{Memory(queue), 4};
+  const auto fill = [&](int count) {
+    routines.replay(queue, {{}, {}, {count}}, [&] {
+      for (int i = 0; i < count; ++i) device::fill_bytes(out.data() + i, count, 1, queue.stream());
+      if (count == 4) Memory(queue).upload(out.data(), &count, 4);
+    });
+  };
+  fill(1), fill(2);
+  EXPECT_THROW(fill(4), Error);
+  fill(3);
+  EXPECT_EQ(download(out, Memory(queue)), (std::vector<int32_t>{3, 3, 3, 0}));
 }
 
 TEST(MemoryCuda, OutOfMemoryReportsTheSizes) {

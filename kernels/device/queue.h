@@ -1,11 +1,14 @@
-// An in-order work queue on a CUDA device. It owns a stream, the choice of kernel versions, their shared scratch memory, and page-locked
-// staging buffers for uploads.
+// An in-order work queue on a CUDA device. It owns the choice of kernel versions and one or more streams. Each stream has its own scratch
+// memory for kernels, and page-locked staging buffers for uploads. All work goes to stream 0, except inside take_turns().
 #pragma once
 
 #include <array>
+#include <deque>
+#include <functional>
 #include <map>
 #include <string>
 #include <type_traits>
+#include <vector>
 
 #include "kernels/device/choice.h"
 #include "kernels/device/device.h"
@@ -37,16 +40,37 @@ struct Choice {
 
 class Queue {
  public:
-  explicit Queue(Choice choice = {}) : choice_(std::move(choice)) {}
+  explicit Queue(Choice choice = {}) : choice_(std::move(choice)), streams_(1) {}
 
-  Stream stream() const { return stream_.get(); }
+  Stream stream() const { return streams_[turn_].stream.get(); }  ///< the stream that receives work now
+  std::size_t turn() const { return turn_; }                      ///< its index, by which callers select their own scratch memory
+  std::size_t streams() const { return streams_.size(); }
+  void add_stream() { streams_.emplace_back(); }
+
+  /// Calls action(i) for i in [first, last), with its work on stream i % streams(). That work follows everything enqueued before this
+  /// call and precedes everything after it. Actions may overlap on the device, so none may write memory that another one uses, except
+  /// scratch memory selected by turn(). A nested call stays on its stream.
+  void take_turns(int first, int last, const std::function<void(int)>& action);
+
+  void use_graphs(bool uses) { uses_graphs_ = uses; }  ///< for Routines::replay(); on by default
+  bool is_capturing() const { return is_capturing_; }  ///< if so, the calling thread must not allocate, wait or poll
+
+  struct Counts {
+    int64_t choices = 0;  ///< searches of a table of versions
+    int64_t captures = 0, graph_launches = 0;
+  };
+  const Counts& counts() const { return counts_; }
 
   /// Launches the chosen version, or the default. Throws with the reason if that version rejects the arguments.
   template <class Arguments>
   void launch(const Versions<Arguments>& versions, const std::type_identity_t<Arguments>& arguments) {
-    const Version<Arguments>& version = choose(versions, arguments);
-    require_supported(version, versions.name(), arguments);
-    version.launch(arguments, scratch(version.workspace_bytes(arguments)), stream());
+    auto version = static_cast<const Version<Arguments>*>(recall(versions.begin(), versions.name()));
+    if (!version) {
+      version = &choose(versions, arguments);
+      require_supported(*version, versions.name(), arguments);
+      remember({versions.begin(), version});
+    }
+    version->launch(arguments, scratch(version->workspace_bytes(arguments)), stream());
   }
 
   template <class Arguments>
@@ -73,6 +97,12 @@ class Queue {
   void upload(void* to, const void* host, int64_t bytes);
 
  private:
+  friend class Routines;
+  struct Selected {
+    const void *table, *version;
+  };
+  const void* recall(const void* table, const char* operation);  // the running routine's next version, or null if it has none yet
+  void remember(Selected selected);
   void* scratch(int64_t bytes);
 
   static constexpr std::size_t kUploads = 8;
@@ -80,13 +110,25 @@ class Queue {
     PinnedBuffer memory;
     Event done;
   };
+  struct PerStream {
+    OwnedStream stream;
+    Event reached;  // the start of take_turns() on stream 0, and its end on the others
+    Array<std::byte> scratch;
+    std::array<Upload, kUploads> uploads;
+    std::size_t uploaded = 0;  // uploads started so far
+  };
   Choice choice_;
   mutable std::map<std::string, std::string> fallbacks_;
-  OwnedStream stream_;
-  Array<std::byte> scratch_;
-  std::array<Upload, kUploads> uploads_;
-  std::size_t uploaded_ = 0;  // uploads started so far
+  std::deque<PerStream> streams_;
+  std::size_t turn_ = 0;
+  bool takes_turns_ = false, uses_graphs_ = true, is_capturing_ = false;
+  std::vector<Selected>* routine_ = nullptr;  // the versions of the running routine, in launch order
+  std::size_t launched_ = 0;                  // its launches so far
+  Counts counts_;
 };
+
+/// Queue::take_turns() on a device, and a plain loop on the host.
+void take_turns(Memory memory, int first, int last, const std::function<void(int)>& action);
 
 /// Runs an operation (versions.h) on arrays in `memory`: immediately on the host, or enqueued on the device.
 template <class Arguments>

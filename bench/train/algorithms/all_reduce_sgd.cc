@@ -20,7 +20,7 @@ struct AllReduceSgd : Algorithm {
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
-    ctx.for_each_worker([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
+    ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
     const T* average = mean.of(gradient);
     ctx.for_each_worker([&](int i) {
       ctx.copy(average, gradient(i), ctx.exchanged());  // keeps the worker's local batch statistics

@@ -17,7 +17,7 @@ struct CentralSgd : Algorithm {
   Vectors<T> gradient = ctx.vectors("gradient", Keep::scratch);
 
   void step() override {
-    ctx.for_each_worker([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
+    ctx.for_each_worker_in_parallel([&](int i) { ctx.train(i, ctx.x(i), gradient(i)); });
     T* const mean = ctx.gradient();
     ctx.zero(mean, ctx.exchanged());
     server.reduce(gradient, mean);

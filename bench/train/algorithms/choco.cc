@@ -41,7 +41,7 @@ struct Choco : Algorithm {
 
   void step() override {
     const bool gossip_first = ctx.parameters().word("order") == "gossip_first";
-    ctx.for_each_worker([&](int i) { local.take(i, ctx.x(i)); });
+    ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
     if (gossip_first) gossip();
     send_differences();
     if (!gossip_first) gossip();

@@ -33,8 +33,8 @@ struct Dgc : Algorithm {
 
   void step() override {
     const std::vector<SparsePart> parts = parts_of_step();
+    ctx.for_each_worker_in_parallel([&](int i) { is_official ? accumulate_direction(i) : accumulate_step(i); });
     ctx.for_each_worker([&](int i) {
-      is_official ? accumulate_direction(i) : accumulate_step(i);
       updates.take_largest(i, parts, unsent(i));
       if (ctx.parameters().word("masking") == "on" && local.momentum(i)) updates.clear_taken(i, local.momentum(i));
     });

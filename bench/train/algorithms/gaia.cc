@@ -32,14 +32,14 @@ struct Gaia : Algorithm {
   }
 
   void step() override {
-    ctx.for_each_worker([&](int i) {
+    ctx.for_each_worker_in_parallel([&](int i) {
       T *x = ctx.x(i), *v = unsent(i);
       local.take(i, half(i));
       updates.accumulate(share, x, half(i), v);
       ctx.combine_parameters({{share, half(i)}, {-share, x}, {1, x}}, x);
       ctx.copy_unexchanged(half(i), x);
-      updates.take_significant(i, threshold(), x, v);
     });
+    ctx.for_each_worker([&](int i) { updates.take_significant(i, threshold(), ctx.x(i), unsent(i)); });
     updates.exchange();
     const auto parts_of = [&](int64_t length) { return updates.significant_parts(length); };
     ctx.for_each_worker([&](int i) { updates.add(i, /*with_own=*/false, parts_of, ctx.x(i)); });

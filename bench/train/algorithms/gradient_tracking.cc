@@ -52,7 +52,7 @@ struct GradientTracking : Algorithm {
 
   /// Leaves the first gradients in `tracked`.
   void start_momentum() {
-    ctx.for_each_worker([&](int i) { ctx.train_with_decay(i, ctx.x(i), tracked(i)); });
+    ctx.for_each_worker_in_parallel([&](int i) { ctx.train_with_decay(i, ctx.x(i), tracked(i)); });
     const T* mean_gradient = mean->of(tracked);
     const double scale = 1 / (1 - ctx.hyper().momentum);
     ctx.for_each_worker([&](int i) {

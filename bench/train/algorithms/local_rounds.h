@@ -77,7 +77,7 @@ class LocalRounds : public Algorithm {
  private:
   /// Trains every worker on one batch. Returns whether the round is over.
   bool train_by_steps() {
-    ctx.for_each_worker([&](int i) {
+    ctx.for_each_worker_in_parallel([&](int i) {
       ctx.train(i, ctx.x(i), ctx.gradient());
       update(i, resets ? since_average_ : ctx.step());
     });

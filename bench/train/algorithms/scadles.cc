@@ -156,7 +156,8 @@ struct Scadles : Algorithm {
       if (ctx.feed().streams() && ctx.parameters().word("buffer") == "truncated") ctx.feed().streams()->empty(i);
     });
     if (injection) batches = injection->add_to(batches);
-    ctx.for_each_worker([&](int i) { ctx.train_on(batches[static_cast<std::size_t>(i - ctx.first())], i, ctx.x(i), gradient(i)); });
+    ctx.for_each_worker_in_parallel(
+        [&](int i) { ctx.train_on(batches[static_cast<std::size_t>(i - ctx.first())], i, ctx.x(i), gradient(i)); });
 
     std::vector<double> weight;
     double total = 0;

@@ -2,6 +2,7 @@
 //
 // A message holds the values of all parts, then their int32 indices within each part: 64 bits per float coordinate. A part that is sent
 // whole has no indices. The receiver either knows the parts or infers them from the message length.
+// All workers select with the same scratch memory, so only accumulate() may run in parallel.
 #pragma once
 
 #include <algorithm>

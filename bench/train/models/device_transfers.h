@@ -11,29 +11,32 @@ class DeviceTransfers {
   using Result = softmax_cross_entropy::Evaluation;
   explicit DeviceTransfers(Memory memory) : memory_(memory) {}
 
-  /// Uploads and augments the samples, and points them at the device's copies. These stay valid until the next call.
+  /// Uploads the samples and points them at the device's copies. These stay valid until the next call.
   void upload(LabelledImages<T>& samples, const Shape& image) {
     const int64_t n = samples.count;
     samples.images = upload(images_, samples.images, n * samples.image_bytes(image));
-    if (samples.changes) {
-      uint8_t* const out = augmented_.at_least(n * image.size());
-      device::run(memory_, augment::Augment{samples.change, n, samples.images, upload(changes_, samples.changes, n), out});
-      samples.images = out;
-    }
+    samples.changes = upload(changes_, samples.changes, n);
     samples.labels = upload(labels_, samples.labels, n);
     samples.weights = upload(weights_, samples.weights, n);
+  }
+
+  /// Applies the changes of uploaded samples and returns the resulting images.
+  const uint8_t* augmented(const LabelledImages<T>& staged) {
+    uint8_t* const out = augmented_.at_least(staged.count * staged.change.image_bytes());
+    device::run(memory_, augment::Augment{staged.change, staged.count, staged.images, staged.changes, out});
+    return out;
   }
 
   /// Starts to download `result`. settle() adds its loss to `loss` and its counts to `counts`, which may be null.
   void add_later(const Result* result, double& loss, Result* counts) {
     if (std::ssize(pending_) == kMaxPending) settle();
-    device::copy_to_host(downloaded_ + pending_.size(), result, sizeof(Result), memory_.queue().stream());
+    device::copy_to_host(downloaded_ + pending_.size(), result, sizeof(Result), stream_);
     pending_.emplace_back(&loss, counts);
   }
 
   void settle() {
     if (pending_.empty()) return;
-    memory_.wait();
+    device::wait(stream_);
     const Result* result = downloaded_;
     for (const auto& [loss, counts] : pending_) {
       *loss += result->loss_sum;
@@ -53,6 +56,7 @@ class DeviceTransfers {
 
   static constexpr int64_t kMaxPending = 1024;
   Memory memory_;
+  const device::Stream stream_ = memory_.queue().stream();  // settle() may be called in another stream's turn
   Buffer<uint8_t> images_{memory_}, augmented_{memory_};
   Buffer<augment::Change> changes_{memory_};
   Buffer<int32_t> labels_{memory_};

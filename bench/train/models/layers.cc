@@ -160,6 +160,7 @@ struct Dropout : Layer<T>, LayerContext {
     if (a.dx) run(elementwise::BasicDropout<T>{mask(), a.n, a.dy, a.dx});
   }
   bool gradient_in_place() const override { return true; }
+  bool depends_on_position() const override { return true; }
 };
 
 int Architecture::dropout(const std::string& name, int input, double probability) {

@@ -62,6 +62,7 @@ class Layer {
   virtual void backward(const LayerCall<T>& call) = 0;  ///< follows a training forward() on the same x and y
   virtual void parameters_changed() {}                  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
+  virtual bool depends_on_position() const { return false; }  ///< reads Pass::worker, before or progress, which a graph would freeze
 };
 
 /// The second base class of every layer: its backend and its place in the network.

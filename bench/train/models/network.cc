@@ -42,7 +42,7 @@ struct BasicNetwork<T>::Node {
 
 template <class T>
 BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, Backend backend, int threads)
-    : architecture_(std::move(architecture)), backend_(backend), mean_(memory(), std::ssize(transform.mean)),
+    : architecture_(std::move(architecture)), transform_(transform), backend_(backend), mean_(memory(), std::ssize(transform.mean)),
       scale_(memory(), std::ssize(transform.scale)), losses_(memory()), auxiliary_losses_(memory()), part_(memory()),
       seconds_(architecture_.nodes().size()) {
   const int64_t channels = mean_.size() == architecture_.shape(0).size() ? mean_.size() : architecture_.shape(0).c;
@@ -133,6 +133,7 @@ void BasicNetwork<T>::set_micro_batch(int64_t samples) {
   REQUIRE(samples >= 1, "the micro-batch size must be positive, got {}", samples);
   architecture_.micro_batch = samples;
   for (const auto& other : replicas_) other->set_micro_batch(samples);
+  for (const auto& other : on_other_streams_) other.second->set_micro_batch(samples);
 }
 
 template <class T>
@@ -164,6 +165,7 @@ LabelledImages<T> BasicNetwork<T>::stage(const LabelledImages<T>& samples, int64
 template <class T>
 void BasicNetwork<T>::settle() {
   if (transfers_) transfers_->settle();
+  for (const auto& other : on_other_streams_) other.second->settle();
 }
 
 template <class T>
@@ -171,14 +173,55 @@ void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
   backend_.run(elementwise::BasicAdd<T>{count, sum, term, sum});
 }
 
-/// The training loss. Adds it to `loss` and writes the gradient of the classifier's logits.
+/// The training loss. Adds it to `loss` (on a device, download_losses() does) and writes the gradient of the classifier's logits.
 template <class T>
 void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss) {
+  double* const sum = &results_.data()[&classifier - nodes_.data()].loss_sum;
   backend_.run(softmax_cross_entropy::BasicLossAndGradient<T>{staged.count, classes(), activation(classifier.node.output), staged.labels,
-                                                              staged.weights, normaliser, losses, slot(classifier.output),
-                                                              &result_.data()->loss_sum});
-  if (transfers_) transfers_->add_later(result_.data(), loss, nullptr);
-  else loss += result_.data()->loss_sum;
+                                                              staged.weights, normaliser, losses, slot(classifier.output), sum});
+  if (!transfers_) loss += *sum;
+}
+
+template <class T>
+void BasicNetwork<T>::download_losses(Layers layers, double& loss) {
+  for (std::size_t i = layers.end; transfers_ && i-- > layers.begin;)
+    if (i + 1 == nodes_.size() || nodes_[i].node.loss_weight > 0) transfers_->add_later(results_.data() + i, loss, nullptr);
+}
+
+/// Runs work() as a routine on a device. It may depend only on the other arguments and the layers' parameters.
+template <class T>
+template <class Action>
+void BasicNetwork<T>::repeat(Work kind, Layers layers, const LabelledImages<T>& staged, const T* gradient,
+                             std::initializer_list<int64_t> sizes, Action work) {
+  if (!transfers_) return work();
+  device::RoutineKey key{sizes, {nodes_[layers.begin].parameters, gradient, staged.weights, staged.changes}};
+  key.sizes.insert(key.sizes.end(), {static_cast<int64_t>(kind), static_cast<int64_t>(layers.end - layers.begin), staged.count,
+                                     architecture_.micro_batch, staged.change.from_h, staged.change.from_w});
+  if (kind != Work::gradient) return routines_.run(memory().queue(), key, work);
+  if (std::ranges::any_of(nodes_, [](const Node& node) { return node.layer->depends_on_position(); }))
+    key.values = {staged.worker, staged.before};
+  if (routines_.replay(memory().queue(), key, work)) this->between_layers();
+}
+
+/// Returns the copy of the network that belongs to the queue's current stream.
+template <class T>
+BasicNetwork<T>& BasicNetwork<T>::on_stream() {
+  const std::size_t turn = transfers_ ? memory().queue().turn() : 0;
+  if (turn == stream_) return *this;
+  if (!on_other_streams_.contains(turn)) {
+    auto copy = std::make_unique<BasicNetwork>(architecture_, transform_, backend_);
+    copy->set_micro_batch(architecture_.micro_batch);
+    copy->between_layers = [this] { this->between_layers(); };
+    on_other_streams_[turn] = std::move(copy);
+  }
+  return *on_other_streams_[turn];
+}
+
+// Counts the activations and the gradient twice, to allow for activation gradients, workspaces and the gradient of a micro-batch.
+template <class T>
+int64_t BasicNetwork<T>::bytes_per_stream(int64_t batch) const {
+  const int64_t samples = architecture_.couples_samples() ? batch : std::min(batch, architecture_.micro_batch);
+  return 2 * (samples * architecture_.activation_size() + layout().size()) * int64_t{sizeof(T)};
 }
 
 template <class T>
@@ -194,8 +237,9 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers
   const Shape& shape = architecture_.shape(0);
   const int64_t n = staged.count;
   if (layers.begin == 0)
-    backend_.run(elementwise::BasicImageToReal<T>{n * shape.size() / mean_.size(), mean_.size(), staged.images, mean_.data(), scale_.data(),
-                                                  activation(0)});
+    backend_.run(elementwise::BasicImageToReal<T>{n * shape.size() / mean_.size(), mean_.size(),
+                                                  staged.changes ? transfers_->augmented(staged) : staged.images, mean_.data(),
+                                                  scale_.data(), activation(0)});
   double start = now();
   for (std::size_t i = layers.begin; i < layers.end; ++i) {
     const auto take = [&](int64_t thread, int64_t first, int64_t count) {
@@ -204,7 +248,7 @@ const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers
     in_parts(n, nodes_[i].end > 0 ? architecture_.micro_batch : n, take, [](int64_t, int64_t) {});
     const double end = now();
     seconds_[i].forward += end - start;
-    this->between_layers();
+    after_layer();
     start = now();
   }
   return activation(static_cast<int>(layers.end));  // layer i reads earlier ones and writes i + 1
@@ -235,7 +279,7 @@ void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normalise
     for (const auto& [target, of] : {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
       if (target.sum >= 0) add(n * architecture_.shape(of).size(), slot(target.slot), slot(target.sum));
     seconds_[i].backward += now() - start;
-    this->between_layers();
+    after_layer();
   }
 }
 
@@ -273,7 +317,12 @@ void BasicNetwork<T>::in_parallel(int64_t count, Action action) {
 template <class T>
 void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss) {
   allocate(count);
-  forward_and_backward(stage(samples, first, count), static_cast<double>(samples.count), all(), gradient, losses + first, loss);
+  const LabelledImages<T> staged = stage(samples, first, count);
+  repeat(Work::gradient, all(), staged, gradient, {first, samples.count}, [&] {
+    forward_and_backward(staged, static_cast<double>(samples.count), all(), gradient, losses + first, loss);
+    if (first == 0) zero_gaps(gradient);  // those of part_ are never written
+  });
+  download_losses(all(), loss);
 }
 
 /// Splits the samples into parts of `step` and calls part(thread, first sample, count) in rounds of one part per thread. After each
@@ -305,6 +354,7 @@ void BasicNetwork<T>::add_parts(int64_t first, int64_t count, int64_t begin, int
 
 template <class T>
 void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss) {
+  if (&on_stream() != this) return on_stream().enqueue_gradient(parameters, samples, gradient, loss);
   const int64_t n = samples.count;
   REQUIRE(n >= 1, "the batch size must be positive, got {}", n);
   losses_.at_least(n);
@@ -322,7 +372,6 @@ void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages
         add_parts(first, count, 0, layout().statistics_begin(), gradient);
         for (double& part : loss_of) loss += std::exchange(part, 0);
       });
-  zero_gaps(gradient);
 }
 
 template <class T>
@@ -330,7 +379,9 @@ const T* BasicNetwork<T>::forward_to(int cut, const T* parameters, const Labelle
   const Layers first{0, static_cast<std::size_t>(cut)};
   allocate(samples.count);
   set_parameters(parameters, first);
-  return forward(stage(samples, 0, samples.count), first, /*is_evaluation=*/false);
+  const LabelledImages<T> staged = stage(samples, 0, samples.count);
+  repeat(Work::forward_to, first, staged, nullptr, {}, [&] { forward(staged, first, /*is_evaluation=*/false); });
+  return activation(cut);
 }
 
 template <class T>
@@ -342,7 +393,10 @@ const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* cros
   losses_.at_least(n);
   set_parameters(parameters, last);
   if (crossing != activation(cut)) backend_.copy(activation(cut), crossing, n * architecture_.shape(cut).size());
-  forward_and_backward(stage(labels, 0, n), static_cast<double>(n), last, gradient, losses_.data(), loss);
+  const LabelledImages<T> staged = stage(labels, 0, n);
+  repeat(Work::learn_from, last, staged, gradient, {},
+         [&] { forward_and_backward(staged, static_cast<double>(n), last, gradient, losses_.data(), loss); });
+  download_losses(last, loss);
   return slot(nodes_[last.begin - 1].output);
 }
 
@@ -352,7 +406,8 @@ void BasicNetwork<T>::backward_from(int cut, const T* cut_gradient, int64_t n, T
   T* const place = slot(nodes_[first.end - 1].output);
   if (cut_gradient != place) backend_.copy(place, cut_gradient, n * architecture_.shape(cut).size());
   double none = 0;
-  backward({n, nullptr, nullptr, nullptr}, 1, first, gradient, none);
+  const LabelledImages<T> staged{n, nullptr, nullptr, nullptr};
+  repeat(Work::backward_from, first, staged, gradient, {}, [&] { backward(staged, 1, first, gradient, none); });
 }
 
 template <class T>
@@ -374,12 +429,13 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const 
   double loss = 0;
   enqueue_gradient(parameters, {n, images, labels, weights}, gradient, loss);
   settle();
-  if (losses) memory().download(losses, losses_.data(), n * static_cast<int64_t>(sizeof(T)));
+  if (losses) memory().download(losses, on_stream().losses_.data(), n * static_cast<int64_t>(sizeof(T)));
   return loss;
 }
 
 template <class T>
 auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels) -> Evaluation {
+  if (&on_stream() != this) return on_stream().evaluate(parameters, n, images, labels);
   using Sums = softmax_cross_entropy::Evaluation;
   Sums total;
   std::vector<Sums> sums(replicas_.size() + 1);
@@ -390,9 +446,11 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         BasicNetwork& network = on_thread(thread);
         network.allocate(count);
         const LabelledImages<T> part = network.stage({n, images, labels, nullptr}, first, count);
-        const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
-        Sums* const result = transfers_ ? result_.data() : &sums[static_cast<std::size_t>(thread)];
-        backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
+        Sums* const result = transfers_ ? results_.data() : &sums[static_cast<std::size_t>(thread)];
+        repeat(Work::evaluation, all(), part, nullptr, {}, [&] {
+          const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
+          backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
+        });
         if (transfers_) transfers_->add_later(result, total.loss_sum, &total);
       },
       [&](int64_t, int64_t) {

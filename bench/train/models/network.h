@@ -3,12 +3,13 @@
 // If samples are independent (no batch norm, or a frozen one), a batch is split into micro-batches. Each runs forward and backward before
 // the next, so its activations stay in the cache, and each thread takes one. If batch norm needs the whole batch, threads split only the
 // convolutions and linear layers, which are most of the work. Gradients are always added in the same order, whatever the thread count. A
-// device splits a batch only to limit memory use.
+// device splits a batch only to limit memory use. There, each stream has a copy of the network, and a micro-batch is one CUDA graph.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -16,6 +17,7 @@
 #include "bench/train/models/architecture.h"
 #include "bench/train/models/layers.h"
 #include "bench/train/tasks/task.h"
+#include "kernels/device/routines.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 namespace skewbench::train {
@@ -72,6 +74,8 @@ class BasicNetwork : public Task<T> {
     allocate(architecture_.couples_samples() ? std::max(batch, architecture_.micro_batch) : architecture_.micro_batch);
   }
 
+  int64_t bytes_per_stream(int64_t batch) const override;
+
   /// Returns sum_i w_i loss_i / n and writes its gradient [layout().size()], with zero gaps. The range of a running statistic receives
   /// the batch's mean or unbiased variance, or its current value if frozen. images is [n,h,w,c]; labels, weights and losses are [n], and
   /// the last two may be null. Throws for n < 1 or a label out of range.
@@ -87,7 +91,7 @@ class BasicNetwork : public Task<T> {
   Evaluation evaluate(const T* parameters, const Batch& samples) override;
 
   // Split learning (Architecture::cut) takes three calls per batch, without micro-batches. No other call may come between them. Each
-  // writes only the gradient tensors of its own layers.
+  // writes only the gradient tensors of its own layers. They must not be called inside Queue::take_turns().
 
   /// Returns the activation at the cut, [count, size].
   const T* forward_to(int cut, const T* parameters, const LabelledImages<T>& samples);
@@ -120,6 +124,15 @@ class BasicNetwork : public Task<T> {
   LabelledImages<T> stage(const LabelledImages<T>& samples, int64_t first, int64_t count);
   LayerCall<T> layer_call(std::size_t layer, int64_t first, int64_t count);
   void add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss);
+  void download_losses(Layers layers, double& loss);
+  enum class Work { gradient, evaluation, forward_to, learn_from, backward_from };
+  template <class Action>
+  void repeat(Work kind, Layers layers, const LabelledImages<T>& staged, const T* gradient, std::initializer_list<int64_t> sizes,
+              Action work);
+  void after_layer() {
+    if (!transfers_ || !memory().queue().is_capturing()) this->between_layers();
+  }
+  BasicNetwork& on_stream();
   void add(int64_t count, const T* term, T* sum) const;
   void zero_gaps(T* gradient);
   int64_t classes() const { return architecture_.shape(architecture_.activations() - 1).size(); }
@@ -138,9 +151,10 @@ class BasicNetwork : public Task<T> {
   T* slot(int index) { return slots_[static_cast<std::size_t>(index)].data(); }
 
   Architecture architecture_;
+  InputTransform transform_;
   Backend backend_;
-  std::unique_ptr<DeviceTransfers<T>> transfers_;                  // null on the host
-  Buffer<softmax_cross_entropy::Evaluation> result_{memory(), 1};  // output of the last loss or evaluation kernel
+  std::unique_ptr<DeviceTransfers<T>> transfers_;                                                   // null on the host
+  Buffer<softmax_cross_entropy::Evaluation> results_{memory(), std::ssize(architecture_.nodes())};  // [node]: a classifier's output
   Buffer<T> mean_, scale_;
   std::vector<Node> nodes_;
   std::vector<Buffer<T>> activations_;
@@ -150,6 +164,9 @@ class BasicNetwork : public Task<T> {
   Buffer<T> losses_, auxiliary_losses_;                  // [samples]; the auxiliary ones are never read
   Buffer<T> part_;                                       // the gradient of a micro-batch, until it is added
   std::vector<std::unique_ptr<BasicNetwork>> replicas_;  // one per additional thread
+  const std::size_t stream_ = memory().on_device() ? memory().queue().turn() : 0;
+  std::map<std::size_t, std::unique_ptr<BasicNetwork>> on_other_streams_;
+  device::Routines routines_;
   std::vector<LayerSeconds> seconds_;
   double forward_seconds_ = 0, backward_seconds_ = 0;
 };

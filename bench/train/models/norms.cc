@@ -129,6 +129,7 @@ struct BatchNorm : Layer<T>, LayerContext {
     run(mix::Mix<T>{{&unbiased, 1}, c, tensor(a.gradient, layer.variance), 1});
   }
   bool gradient_in_place() const override { return true; }
+  bool depends_on_position() const override { return renormalises; }
 };
 
 template <Statistics statistics>

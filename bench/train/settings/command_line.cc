@@ -26,6 +26,9 @@ const OptionGroup kExecution = {
     "Execution (not part of the case)",
     {{"data", "", "Folder with the dataset and the files that options refer to."},
      {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with --task."},
+     {"cuda-graph", "on", "Launch a worker's gradient as one CUDA graph: on | off. Results do not depend on it."},
+     {"cuda-streams", fmt::format("{}", kCudaStreams),
+      "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
      {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},
      {"preflight", "false", "Check that all ranks have the same program and data and that the disk has room, then time the exchange."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
@@ -192,6 +195,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
     line.options.set(name, value);
   }
+  for (const char* name : {"cuda-graph", "cuda-streams"})
+    REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name, given[name]);
   for (const Option& option : kExecution.options) given.emplace(option.name, option.default_value);
   line.data = given["data"];
   line.out = given["out"];
@@ -203,6 +208,11 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
   line.threads = static_cast<int>(threads);
+  line.cuda_graph = given["cuda-graph"] == "on";
+  REQUIRE(line.cuda_graph || given["cuda-graph"] == "off", "--cuda-graph must be on or off, not {}", given["cuda-graph"]);
+  const int64_t streams = parse_integer(given["cuda-streams"], "--cuda-streams");
+  REQUIRE(streams >= 1 && streams <= 32, "--cuda-streams must be from 1 to 32, not {}", streams);
+  line.cuda_streams = static_cast<int>(streams);
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}", given["checkpoint-every"]);
   if (const std::string old = given["if-changed"]; old == "go-on" || old == "begin-anew") {

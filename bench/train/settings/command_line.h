@@ -10,7 +10,8 @@ struct CommandLine {
   Options options;  ///< the case, which check_options() validates
   std::string data, out, variant;
   double patience = 0;
-  int threads = 1;
+  int threads = 1, cuda_streams = 1;
+  bool cuda_graph = true;
   bool preflight = false;
   CheckpointRules checkpoints;
   std::string remark;                ///< a notice about a renamed value, or empty

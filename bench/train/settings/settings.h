@@ -14,6 +14,9 @@
 
 namespace skewbench::train {
 
+/// Chosen by reasoning, not measured: with the streams for messages, four stay within the 8 hardware queues that CUDA uses by default.
+inline constexpr int kCudaStreams = 4;
+
 struct Settings {
   Options options;  ///< with files identified by their content
   std::string case_string;
@@ -42,9 +45,11 @@ struct Settings {
   std::optional<SpreadValues> stream{};  ///< samples per virtual second and worker; unset without --stream
   partitions::Augmentation augmentation;
   bool trajectory = false;
-  bool preflight = false;  ///< not part of the case
-  int threads = 1;         ///< compute threads per rank on the host; not part of the case
-  std::string warning{};   ///< why the method is unsound; usually empty
+  bool preflight = false;           ///< not part of the case
+  bool cuda_graph = true;           ///< a gradient is one graph launch; not part of the case
+  int cuda_streams = kCudaStreams;  ///< at most; not part of the case
+  int threads = 1;                  ///< compute threads per rank on the host; not part of the case
+  std::string warning{};            ///< why the method is unsound; usually empty
 };
 
 /// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it is loaded. Files in

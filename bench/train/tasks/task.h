@@ -58,7 +58,10 @@ class Task {
   /// Allocates buffers for a batch size, so that a lack of device memory shows before the first step.
   virtual void reserve(int64_t) {}
 
-  /// A network calls this on the calling thread after each layer. The exchange uses it to progress messages in flight.
+  /// Estimates the device memory that each additional stream needs. 0: the task computes one gradient at a time and uses one stream.
+  virtual int64_t bytes_per_stream(int64_t /*batch*/) const { return 0; }
+
+  /// A network calls this on the calling thread after each layer or graph launch. The exchange uses it to progress messages in flight.
   std::function<void()> between_layers = [] {};
 
   /// Writes the initial vector [layout().size()] on the host, gaps zero; the same for every worker.
