@@ -6,7 +6,7 @@ UNITY  ?= 1
 PREFIX ?= /usr/local
 DEPS   ?= $(wildcard .deps)
 NVCC   ?= $(shell command -v nvcc 2>/dev/null)
-# PYTHON= on the command line is for `make python`. The suite's own scripts always run in their environment.
+# PYTHON= on the command line names a PyTorch. The suite's own scripts always run in their environment.
 TASK_PYTHON := $(if $(filter command,$(origin PYTHON)),$(PYTHON))
 override PYTHON = $(BUILD)/venv/bin/python
 # `python -m` must find this folder, and pip must not count foreign packages as installed.
@@ -191,9 +191,10 @@ bench-train: build ## speed of whole steps, memory, start-up
 	$(PAUSING) $(PYTHON) -m jobs.bench_train --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
-bench-pytorch: driver ## compare speed with PyTorch (downloads it); MODEL=lenet5
+bench-pytorch: driver ## compare speed with PyTorch; MODEL=, DEVICE=, PYTHON=
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
-	$(PAUSING) $(PYTHON) -m jobs.bench_pytorch --build $(BUILD) $(MODEL)
+	$(PAUSING) $(if $(TASK_PYTHON),env PYTHONPATH=$(call quote,$(PYTHONPATH))) $(PYTHON) -Em jobs.bench_pytorch --build $(BUILD) \
+	  $(addprefix --device=,$(DEVICE)) --python=$(call quote,$(TASK_PYTHON)) $(MODEL)
 
 .PHONY: bench-comm
 bench-comm: ## cost of exchanging with neighbours; RANKS=N, OPTIONS=

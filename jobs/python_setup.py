@@ -79,18 +79,20 @@ def build_cuda_stub(site):
         (folder / name).symlink_to("none.so")
 
 
-def pytorch(build):
-    """Installs PyTorch for the CPU into BUILD/pytorch if necessary, and returns its Python. Raises RuntimeError."""
-    folder, wanted = build / "pytorch", ROOT / "jobs/setup/pytorch.txt"
+def pytorch(build, with_cuda=False):
+    """Installs PyTorch into BUILD/pytorch or BUILD/pytorch_cuda if necessary, and returns its Python. Raises RuntimeError."""
+    folder, wanted = build / ("pytorch_cuda" if with_cuda else "pytorch"), ROOT / "jobs/setup/pytorch.txt"
     python, stamp = folder / "bin/python", folder / "requirements"
     if not python.exists() or not is_copy(stamp, wanted):
         if os.environ.get("PIP") == "no":
             raise RuntimeError("PIP=no forbids installing PyTorch; make python PYTHON=PATH uses your own")
-        print(f"# Installing PyTorch into {os.path.relpath(folder)}: 535 MB to download, 1.3 GB on disk", flush=True)
+        size = "4.6 GB on disk" if with_cuda else "535 MB to download, 1.3 GB on disk"
+        print(f"# Installing PyTorch into {os.path.relpath(folder)}: {size}", flush=True)
         shutil.rmtree(folder, ignore_errors=True)
         output(build / "venv/bin/python", "-m", "venv", folder)
-        output(python, "-I", "-m", "pip", *PIP_INSTALL, "--no-user", "--no-deps", "-r", wanted)
-        build_cuda_stub(site_packages(folder))
+        output(python, "-I", "-m", "pip", *PIP_INSTALL, "--no-user", *([] if with_cuda else ["--no-deps"]), "-r", wanted)
+        if not with_cuda:
+            build_cuda_stub(site_packages(folder))
         output(python, "-I", "-c", "import torch")
         shutil.copy(wanted, stamp)
     return python

@@ -1,9 +1,11 @@
-"""Training steps in PyTorch, for jobs/bench_pytorch.py: python pytorch_steps.py BATCH channels_last|contiguous_format
+"""Training steps in PyTorch, for jobs/bench_pytorch.py: python pytorch_steps.py BATCH cpu|cuda
 
-Reads a network as `bench_train --turns` prints it, and answers with its number of parameters. Every further line is a number of steps,
-and the answer is their mean time in seconds: forward, backward and update of one batch on one thread.
+Reads a network as `bench_train --turns` prints it, and answers with its number of parameters. Every further line is a request,
+"STEPS channels_last|contiguous_format eager|graph fp32|tf32". The answer is the mean time of these steps in seconds: forward, backward
+and update of one batch, with one thread. The CUDA half has not run on a GPU.
 """
 
+import functools
 import json
 import sys
 import time
@@ -52,22 +54,50 @@ class Network(nn.Module):
         return loss
 
 
-def main(batch, layout):
+def captured(step):
+    """Returns a function that replays `step` as a CUDA graph. PyTorch requires the warm-up to run on a side stream."""
+    torch.cuda.synchronize()
+    with torch.cuda.stream(torch.cuda.Stream()):
+        for _ in range(3):
+            step()
+    torch.cuda.synchronize()
+    graph = torch.cuda.CUDAGraph()
+    with torch.cuda.graph(graph):
+        step()
+    return lambda tensors_of=step: graph.replay()  # the graph does not keep its tensors alive
+
+
+def main(batch, device):
     torch.set_num_threads(1)
-    torch.manual_seed(1)
-    description, layout = json.loads(input()), getattr(torch, layout)
-    network = Network(description["layers"]).to(memory_format=layout)
-    images = torch.randn(int(batch), *description["image"]).to(memory_format=layout)
-    labels = torch.randint(10, (int(batch),))
-    optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
-    print(sum(parameter.numel() for parameter in network.parameters()), flush=True)
-    for line in sys.stdin:
-        start = time.perf_counter()
-        for _ in range(int(line)):
-            optimizer.zero_grad()
+    torch.backends.cudnn.benchmark = True
+    text, wait = input(), torch.cuda.synchronize if device == "cuda" else lambda: None
+
+    @functools.lru_cache(maxsize=None)
+    def make_step(layout, mode, _precision):  # a graph keeps the precision of its capture
+        torch.manual_seed(1)
+        description, layout = json.loads(text), getattr(torch, layout)
+        network = Network(description["layers"]).to(device, memory_format=layout)
+        images = torch.randn(int(batch), *description["image"]).to(device, memory_format=layout)
+        labels = torch.randint(10, (int(batch),), device=device)
+        optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
+
+        def step():
             network(images, labels).backward()
             optimizer.step()
-        print((time.perf_counter() - start) / int(line), flush=True)
+            optimizer.zero_grad(set_to_none=True)  # a capture must start without gradients
+
+        return captured(step) if mode == "graph" else step
+
+    print(sum(parameter.numel() for parameter in Network(json.loads(text)["layers"]).parameters()), flush=True)
+    for steps, layout, mode, precision in map(str.split, sys.stdin):
+        torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
+        step = make_step(layout, mode, precision)
+        wait()
+        start = time.perf_counter()
+        for _ in range(int(steps)):
+            step()
+        wait()
+        print((time.perf_counter() - start) / int(steps), flush=True)
 
 
 if __name__ == "__main__":

@@ -113,7 +113,7 @@ int run(CommandLine line, const std::string& argv) {
 
   Peaks host, on_device;
   if (!line.is_list && line.run.on_host) host = host_peaks();
-  if (!line.is_list && line.run.on_device && no_gpu.empty()) on_device = device_peaks();
+  if (!line.is_list && line.run.on_device && no_gpu.empty()) on_device = train::device_peaks();
   const std::string device_name = !no_device.empty() ? no_device : device::properties().name;
   std::optional<harness::Results> results;
   if (!line.out.empty() && !line.is_list) results.emplace(line.out, facts_of(host, on_device, device_name, argv));

@@ -18,7 +18,7 @@ TEST(PeaksCuda, TheTriadReadsAndWritesEveryElement) {
     const auto x = test_arrays::small_integers<float>(count, 100, 0), y = test_arrays::small_integers<float>(count, 100, 1);
     const DeviceArray<float> a(x), b(y);
     DeviceArray<float> out(count);
-    launch_triad(a.data(), b.data(), out.data(), count, nullptr);
+    train::launch_triad(a.data(), b.data(), out.data(), count, nullptr);
     const auto got = out.download();
     for (std::size_t i = 0; i < got.size(); ++i) ASSERT_EQ(got[i], x[i] + 3 * y[i]) << i << " of " << count;
   }
@@ -28,7 +28,7 @@ TEST(PeaksCuda, EveryFusedMultiplyAddIsDone) {
   NEEDS_DEVICE();
   constexpr int kBlocks = 2, kThreads = 256, kRounds = 16, kChains = 8;
   DeviceArray<float> out(kBlocks * kThreads);
-  EXPECT_EQ(launch_fma(out.data(), kBlocks, kRounds, nullptr), 2.0 * kChains * kRounds * kThreads * kBlocks);
+  EXPECT_EQ(train::launch_fma(out.data(), kBlocks, kRounds, nullptr), 2.0 * kChains * kRounds * kThreads * kBlocks);
   const auto got = out.download();
   for (std::size_t i = 0; i < got.size(); ++i) {
     float want = 0;
@@ -47,7 +47,8 @@ TEST(PeaksCuda, EveryTensorProductIsDone) {
   NEEDS_DEVICE();
   constexpr int kBlocks = 2, kThreads = 256, kRounds = 3, kProducts = 4, kElements = 4;
   DeviceArray<float> out(kBlocks * kThreads);
-  EXPECT_EQ(launch_tensor(out.data(), kBlocks, kRounds, nullptr), 2.0 * 16 * 8 * 8 * kProducts * kRounds * (kThreads / 32) * kBlocks);
+  EXPECT_EQ(train::launch_tensor(out.data(), kBlocks, kRounds, nullptr),
+            2.0 * 16 * 8 * 8 * kProducts * kRounds * (kThreads / 32) * kBlocks);
   const auto got = out.download();
   for (std::size_t i = 0; i < got.size(); ++i) {
     const std::size_t thread = i % kThreads, first = thread / 4 * 4;
@@ -61,7 +62,7 @@ TEST(PeaksCuda, DelayKernelRunsEveryRound) {
   NEEDS_DEVICE();
   for (const int64_t rounds : {0, 1, 1000}) {
     DeviceArray<uint32_t> out(1);
-    launch_hold(out.data(), rounds, nullptr);
+    train::launch_hold(out.data(), rounds, nullptr);
     uint32_t want = 1;
     for (int64_t i = 0; i < rounds; ++i) want = want * 1664525u + 1013904223u;
     EXPECT_EQ(out.download()[0], want) << rounds;

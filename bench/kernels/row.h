@@ -8,15 +8,11 @@
 #include "bench/harness/results.h"
 #include "bench/harness/spread.h"
 #include "bench/kernels/contest.h"
+#include "bench/train/speed/device_peaks.h"
 
 namespace skewbench::bench_kernels {
 
-/// Peak rates of one core or of the device, measured in the same run (peaks.h).
-struct Peaks {
-  double bytes_per_second = 0, flops_per_second = 0;
-  double tensor_flops_per_second = 0;  ///< tf32; 0 without tensor cores
-  Peaks (*measure)() = nullptr;        ///< repeats the measurement
-};
+using train::Peaks;
 
 /// The counters of one launch of a translated kernel.
 struct LaunchCount {

@@ -27,7 +27,7 @@ class Timer::DeviceClock {
     static const double seconds_per_round = calibrate();
     constexpr double kReserve = 1.5, kLongest_s = 0.05;
     const double hold_s = std::min(kReserve * calls * queueing_s_, kLongest_s);
-    launch_hold(word_.data(), static_cast<int64_t>(hold_s / seconds_per_round), nullptr);
+    train::launch_hold(word_.data(), static_cast<int64_t>(hold_s / seconds_per_round), nullptr);
     start_.record(nullptr);
     const double begin = train::now();
     for (int i = 0; i < calls; ++i) queue();
@@ -42,7 +42,7 @@ class Timer::DeviceClock {
     constexpr int64_t kRounds = 100'000;
     for (int i = 0; i < 2; ++i) {  // the first one warms up
       start_.record(nullptr);
-      launch_hold(word_.data(), kRounds, nullptr);
+      train::launch_hold(word_.data(), kRounds, nullptr);
       end_.record(nullptr);
       end_.wait();
     }

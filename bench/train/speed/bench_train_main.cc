@@ -1,6 +1,7 @@
 // build/bin/bench_train measures the time and memory of training. `make bench-train` runs all its modes.
 //
 //   bench_train                                 the networks alone on one core, or on --threads T
+//   bench_train --device cuda                   whole steps and their phases on one GPU
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
 //
@@ -33,7 +34,7 @@ struct CommandLine {
   int memory_workers = 0;
   double memory_limit = 4;
   Options options;  // for --memory
-  std::string data;
+  std::string data, device = "host";
 };
 
 void describe(CLI::App& app, CommandLine& line) {
@@ -57,6 +58,21 @@ void describe(CLI::App& app, CommandLine& line) {
     app.add_option_function<std::string>("--" + name, set, "Memory: as for train")->default_str(line.options.text(name));
   }
   app.add_option("--data", line.data, "Memory: as for train");
+  app.add_option("--device", line.device, "cuda: time whole steps on one GPU")->check(CLI::IsMember({"host", "cuda"}));
+  app.option_defaults()->always_capture_default();
+  app.add_option("--workers", line.speed.workers, "GPU: workers on the ring")->check(CLI::Range(2, 1024));
+  app.add_option("--kernels", line.speed.kernels, "GPU: as for train");
+  app.add_option("--precision", line.speed.precision, "GPU: as for train");
+  app.add_option("--cuda-graph", line.speed.cuda_graph, "GPU: as for train")->check(CLI::IsMember({"on", "off"}));
+  app.add_option("--cuda-streams", line.speed.cuda_streams, "GPU: as for train")->check(CLI::Range(1, 32));
+}
+
+void require_options_of_device(const CLI::App& app, bool on_device, int ranks) {
+  for (const char* name : {"--workers", "--kernels", "--precision", "--cuda-graph", "--cuda-streams"})
+    REQUIRE(on_device || app.count(name) == 0, "{} requires --device cuda", name);
+  for (const char* name : {"--training", "--memory", "--layers", "--threads", "--micro-batch", "--algorithm", "--topology", "--dataset"})
+    REQUIRE(!on_device || app.count(name) == 0, "{} requires --device host", name);
+  REQUIRE(!on_device || ranks == 1, "--device cuda times one GPU on 1 rank, not {}", ranks);
 }
 
 void print_header(const exchange::Communicator& communicator, int threads, bool& is_oversubscribed) {
@@ -89,6 +105,7 @@ std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator&
 }
 
 bool measure(CommandLine& line, const exchange::Communicator& communicator) {
+  if (line.device == "cuda") return agreed([&] { return measure_device(line.speed, communicator); });
   std::optional<Settings> memory;
   CaseData data;
   agreed([&] { exchange::agree(communicator, [&] { memory = prepare(line, communicator, data); }); });
@@ -106,7 +123,7 @@ int main(int argc, char** argv) {
   using namespace skewbench;
   omp_set_num_threads(1);
   train::CommandLine line;
-  CLI::App app("Measures the time and memory of training, relative to the core's peak.", "bench_train");
+  CLI::App app("Measures the time and memory of training, relative to the measured peak.", "bench_train");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   train::describe(app, line);
   if (std::find(argv, argv + argc, std::string("--list")) != argv + argc) {  // needs no MPI
@@ -118,6 +135,7 @@ int main(int argc, char** argv) {
     const exchange::Communicator communicator;
     try {
       app.parse(argc, argv);
+      train::agreed([&] { train::require_options_of_device(app, line.device == "cuda", communicator.size()); });
       return train::measure(line, communicator) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
       return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();

@@ -114,14 +114,11 @@ bool measure(const MeasuredNetwork& c, const SpeedOptions& options, double peak)
     return Seconds{end - start, network.forward_seconds() - forward, network.backward_seconds() - backward, end - middle};
   };
   if (options.takes_turns) {
-    print_as_json(c, architecture, peak);
-    std::fflush(stdout);
-    for (int64_t steps = 0; std::cin >> steps;) {
+    answer_turns(c, architecture, peak, [&](int64_t steps) {
       const double start = now();
       for (int64_t i = 0; i < steps; ++i) step();
-      fmt::print("{}\n", (now() - start) / static_cast<double>(steps));
-      std::fflush(stdout);
-    }
+      return (now() - start) / static_cast<double>(steps);
+    });
     return true;
   }
   const double first = step().step;  // makes the plans
@@ -170,6 +167,11 @@ std::vector<MeasuredNetwork> measured_networks(const std::string& model) {
   if (found.empty())
     found.push_back(find_model(model).has_norms ? MeasuredNetwork{model, "group", kColour} : MeasuredNetwork{model, "none", kGrey});
   return found;
+}
+
+void answer_turns(const MeasuredNetwork& c, const Architecture& architecture, double peak, const std::function<double(int64_t)>& time) {
+  print_as_json(c, architecture, peak);
+  for (int64_t steps = 0; std::fflush(stdout) == 0 && std::cin >> steps;) fmt::print("{}\n", time(steps));
 }
 
 bool measure_networks(const SpeedOptions& options, double peak) {

@@ -39,6 +39,19 @@ TEST(Speed, NetworksAboveThePeakAreMistrusted) {
   expect_mistrusted(8, [] { return measure_networks({.batch = 4, .repetitions = 1}, kTooLow); });
 }
 
+// 784 x 10 weights and batch 1000: 31.36 MFLOP, and 4 x (2 x 794,000 + 10 x 7,850) = 6,666,000 bytes.
+TEST(Speed, TheRooflineOfADeviceIsTheLargerOfItsTwoBounds) {
+  const Architecture logistic = make_architecture("logistic", {.input = {28, 28, 1}, .classes = 10, .norm = "none"});
+  const auto row = [&](double flops_peak, double bytes_peak) {
+    testing::internal::CaptureStdout();
+    EXPECT_TRUE(print_device_row("logistic", logistic, 1000, 16, 1e-3, flops_peak, bytes_peak));
+    return testing::internal::GetCapturedStdout();
+  };
+  EXPECT_EQ(row(1e11, 1e12), "PASSED logistic                       16    1.000    1000000       31   31.4 % c\n");
+  EXPECT_TRUE(row(1e11, 1e10).ends_with("66.7 % m\n"));
+  expect_mistrusted(1, [&] { return print_device_row("logistic", logistic, 1000, 16, 1e-3, kTooLow, 1e12); });
+}
+
 TEST(Speed, EveryModelHasANormAndImagesThatItAccepts) {
   for (const Named& model : list_models()) {
     const MeasuredNetwork network = measured_networks(model.name).front();

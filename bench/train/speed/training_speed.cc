@@ -46,18 +46,6 @@ double mean_over_ranks(const exchange::Communicator& communicator, double value)
   return value / communicator.size();
 }
 
-Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch, const std::map<std::string, std::string>& others = {}) {
-  Options options;
-  for (const auto& [name, value] : others) options.set(name, value);
-  options.set("model", c.model);
-  options.set("norm", c.norm);
-  options.set("dataset", fmt::format("synthetic:{}x{}x{},10,50000,10", c.input.h, c.input.w, c.input.c));
-  options.set("workers", std::to_string(workers));
-  options.set("batch", std::to_string(batch));
-  options.set("lr", "0.001");
-  return check_options(options);
-}
-
 // Returns the cumulative timers in the order of Phase. kRest is computed later.
 std::array<double, kPhases> clocks(Trainer<float>& workers, const Network& network) {
   const exchange::PhaseSeconds& seconds = workers.context().meter().seconds;
@@ -210,6 +198,19 @@ bool measure_algorithms(const SpeedOptions& options, const exchange::Communicato
 }
 
 }  // namespace
+
+Settings settings_of(const MeasuredNetwork& c, int workers, int64_t batch, const std::map<std::string, std::string>& others,
+                     int64_t samples) {
+  Options options;
+  for (const auto& [name, value] : others) options.set(name, value);
+  options.set("model", c.model);
+  options.set("norm", c.norm);
+  options.set("dataset", fmt::format("synthetic:{}x{}x{},10,{},10", c.input.h, c.input.w, c.input.c, samples));
+  options.set("workers", std::to_string(workers));
+  options.set("batch", std::to_string(batch));
+  options.set("lr", "0.001");
+  return check_options(options);
+}
 
 bool measure_training(const SpeedOptions& options, double peak, const exchange::Communicator& communicator) {
   peak = mean_over_ranks(communicator, peak);

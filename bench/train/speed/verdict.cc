@@ -12,25 +12,32 @@ namespace skewbench::train {
 
 namespace {
 
-bool is_same(Task<float>& task, Task<float>& reference, const float* parameters, const Batch& batch) {
-  AlignedVector<float> got(static_cast<std::size_t>(task.layout().size())), want(got.size());
-  const double loss = task.loss_and_gradient(parameters, batch, got.data());
-  const double wanted_loss = reference.loss_and_gradient(parameters, batch, want.data());
+bool is_same(Task<float>& task, Task<float>& reference, const float* parameters, const Batch& batch, double tolerance) {
+  AlignedVector<float> got(static_cast<std::size_t>(task.layout().size())), want(got.size()), x(got.size());
+  const Memory memory = task.memory().on_device() ? task.memory() : Memory();
+  Buffer<float> gradient(memory, std::ssize(got));
+  const int64_t bytes = std::ssize(got) * int64_t{sizeof(float)};
+  memory.zero(gradient.data(), bytes);
+  const double loss = task.loss_and_gradient(parameters, batch, gradient.data());
+  memory.download(got.data(), gradient.data(), bytes);
+  memory.download(x.data(), parameters, bytes);
+  const double wanted_loss = reference.loss_and_gradient(x.data(), batch, want.data());
   double error = 0, length = 0;
   for (std::size_t i = 0; i < got.size(); ++i) {
     error += std::pow(static_cast<double>(got[i]) - want[i], 2);
     length += std::pow(static_cast<double>(want[i]), 2);
   }
   const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);  // infinity would pass any relative tolerance
-  return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= 1e-4 * std::fabs(wanted_loss) &&
-         std::sqrt(error) <= 1e-3 * std::sqrt(length);
+  return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= tolerance / 10 * std::fabs(wanted_loss) &&
+         std::sqrt(error) <= tolerance * std::sqrt(length);
 }
 
 }  // namespace
 
-Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw) {
+Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters, const std::function<Batch()>& draw,
+                       double tolerance) {
   for (int batch = 0; batch < 3; ++batch)
-    if (is_same(task, reference, parameters, draw())) return Verdict::passed;
+    if (is_same(task, reference, parameters, draw(), tolerance)) return Verdict::passed;
   return Verdict::incorrect;
 }
 

@@ -1,9 +1,9 @@
-#include "bench/kernels/peaks.h"
+#include "bench/train/speed/device_peaks.h"
 #include "kernels/base/error.h"
 
-namespace skewbench::bench_kernels {
+namespace skewbench::train {
 
 Peaks device_peaks() { fail("{}", device::why_unusable()); }
 void launch_hold(uint32_t*, int64_t, device::Stream) { fail("{}", device::why_unusable()); }
 
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::train

@@ -1,9 +1,9 @@
 #include <algorithm>
 
-#include "bench/kernels/peaks.h"
+#include "bench/train/speed/device_peaks.h"
 #include "kernels/squared_distance/squared_distance.h"
 
-namespace skewbench::bench_kernels {
+namespace skewbench::train {
 namespace {
 
 constexpr int kBlock = 256, kRepetitions = 10;
@@ -44,4 +44,4 @@ Peaks device_peaks() {
   return peaks;
 }
 
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::train

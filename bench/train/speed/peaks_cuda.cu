@@ -5,11 +5,11 @@
 // Mapping    256 threads per block, grids that fill every multiprocessor several times
 // Traffic    triad: 12 bytes per element in 16-byte accesses; the others write one number per thread
 // Numerics   the results are written only to keep the compiler from removing the work
-#include "bench/kernels/peaks.h"
+#include "bench/train/speed/device_peaks.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/launch.h"
 
-namespace skewbench::bench_kernels {
+namespace skewbench::train {
 namespace {
 
 constexpr int kBlock = 256;
@@ -88,4 +88,4 @@ void launch_hold(uint32_t* out, int64_t rounds, device::Stream stream) {
   CUDA_LAUNCHED(hold_kernel);
 }
 
-}  // namespace skewbench::bench_kernels
+}  // namespace skewbench::train
