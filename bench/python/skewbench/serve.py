@@ -4,6 +4,7 @@ bench/python/protocol.md lists the requests. PyTorch is imported within the firs
 """
 
 import contextlib
+import ctypes
 import faulthandler
 import inspect
 import os
@@ -77,6 +78,8 @@ class Server:
         torch.set_num_threads(int(threads))
         # By default, PyTorch allows TF32 in convolutions but not in matrix products.
         torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
+        # LLVM's and Intel's OpenMP have just created this file, and would leave it behind if the process were killed.
+        Path(f"/dev/shm/__KMP_REGISTERED_LIB_{os.getpid()}_{os.getuid()}").unlink(missing_ok=True)
         if device != "cpu":
             if not torch.cuda.is_available():
                 raise Error(f"--device cuda: PyTorch {torch.__version__} of {sys.executable} cannot use a GPU")
@@ -146,11 +149,20 @@ def exit_with_rank():
     os._exit(1)
 
 
+def keep_freed_memory():
+    """Stops glibc from returning a batch's activations to the system, only to fault them in again for the next batch."""
+    libc, trim_threshold, mmap_threshold = ctypes.CDLL(None), -1, -3  # from malloc.h
+    if hasattr(libc, "mallopt") and not any(name.startswith("MALLOC_") for name in os.environ):
+        libc.mallopt(trim_threshold, 2_000_000_000)
+        libc.mallopt(mmap_threshold, 32 << 20)
+
+
 def main(file, arguments, folder):
     """Answers requests until the rank closes the socket."""
     os.set_inheritable(SOCKET, False)
     faulthandler.enable(SOCKET, all_threads=False)
     threading.Thread(target=exit_with_rank, daemon=True).start()
+    keep_freed_memory()
     sys.stdout.reconfigure(line_buffering=True)
     rank = Connection(socket.socket(fileno=SOCKET))
     server = Server(rank, file, arguments, folder)

@@ -143,7 +143,9 @@ std::string PythonTask::answer(const std::string& question, std::istream& words)
   const partitions::Dataset& dataset = images();
   if (question == "shape") return fmt::format("{} {}", dataset.classes, fmt::join(dataset.shape.dims, " "));
   if (question == "pixels") {
-    const InputTransform transform = input_transform(settings_.options.text("pixels"), dataset);
+    std::optional<partitions::Dataset> rest;  // the mean image excludes the held-out samples, as for our networks
+    if (settings_.holdout > 0) partitions::hold_out(rest.emplace(dataset), settings_.holdout, settings_.hyper.seed);
+    const InputTransform transform = input_transform(settings_.options.text("pixels"), rest ? *rest : dataset);
     return fmt::format("{:.9g} {:.9g}", fmt::join(transform.mean, " "), fmt::join(transform.scale, " "));
   }
   std::string part;
