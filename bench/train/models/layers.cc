@@ -22,8 +22,9 @@ struct Conv : Layer<T>, LayerContext {
     T *dfilter = tensor(a.gradient, layer.weight), *dbias = tensor(a.gradient, layer.bias);
     if (layer.relu) run(elementwise::BasicReluBackward<T>{a.n * shape.size(), a.y, a.dy, a.dy});
     run(conv2d::BasicBackwardFilter<T>{layer.problem, a.n, a.x, a.dy, dfilter, dbias, &plan});
-    if (a.dx) run(conv2d::BasicBackwardInput<T>{layer.problem, a.n, a.dy, tensor(a.parameters, layer.weight), a.dx, &plan});
+    if (a.dx) run(conv2d::BasicBackwardInput<T>{layer.problem, a.n, a.dy, tensor(a.parameters, layer.weight), a.dx, &plan, a.accumulate});
   }
+  bool can_accumulate() const override { return memory.on_device(); }
 };
 
 int Architecture::conv(const std::string& name, int input, const ConvOptions& options) {

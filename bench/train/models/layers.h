@@ -47,10 +47,11 @@ struct LayerCall {
   T* y;               ///< overlaps neither input
 
   // Backward only.
-  T* dy = nullptr;         ///< may be overwritten
-  T* dx = nullptr;         ///< null if not needed; may alias dy if gradient_in_place()
-  T* dresidual = nullptr;  ///< null without a second input
-  T* gradient = nullptr;   ///< the whole flat vector; the layer overwrites its own tensors
+  T* dy = nullptr;          ///< may be overwritten
+  T* dx = nullptr;          ///< null if not needed; may alias dy if gradient_in_place()
+  T* dresidual = nullptr;   ///< null without a second input
+  T* gradient = nullptr;    ///< the whole flat vector; the layer overwrites its own tensors
+  bool accumulate = false;  ///< add to dx instead of overwriting it; only if can_accumulate()
 };
 
 /// A layer holds only caches and what backward() needs from forward(), so all workers of a rank can share it.
@@ -62,6 +63,7 @@ class Layer {
   virtual void backward(const LayerCall<T>& call) = 0;  ///< follows a training forward() on the same x and y
   virtual void parameters_changed() {}                  ///< called once per gradient or evaluation, before the first forward()
   virtual bool gradient_in_place() const { return false; }
+  virtual bool can_accumulate() const { return false; }       ///< can add to dx, which saves a pass if x has several readers
   virtual bool depends_on_position() const { return false; }  ///< reads Pass::worker, before or progress, which a graph would freeze
 };
 

@@ -32,8 +32,9 @@ struct BasicNetwork<T>::Node {
   std::unique_ptr<Layer<T>> layer;
   const T* parameters = nullptr;
   struct Target {
-    int slot = -1;  // the layer writes here
-    int sum = -1;   // an earlier gradient of the same activation, to accumulate into
+    int slot = -1;            // the layer writes here
+    int sum = -1;             // an earlier gradient of the same activation, to accumulate into
+    bool accumulate = false;  // `slot` holds that earlier gradient, and the layer adds to it
   };
   int output = -1;
   Target input = {}, residual = {};
@@ -111,7 +112,8 @@ void BasicNetwork<T>::plan_gradients() {
     if (node.layer->gradient_in_place() && input > 0 && slot_of(input) < 0) {
       node.input.slot = slot_of(input) = node.output;  // the output's gradient is overwritten and not freed
     } else {
-      node.input = target(input);
+      if (node.layer->can_accumulate() && slot_of(input) >= 0) node.input = {.slot = slot_of(input), .accumulate = true};
+      else node.input = target(input);
       free.push_back(node.output);
     }
     for (const auto& written : {node.input, node.residual})
@@ -270,6 +272,7 @@ void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normalise
       LayerCall<T> call = layer_call(i, first, count);
       call.dy = at(node.output, node.node.output, first);
       call.dx = at(node.input.slot, node.node.input, first);
+      call.accumulate = node.input.accumulate;
       call.dresidual = at(node.residual.slot, node.node.residual, first);
       call.gradient = first == 0 ? gradient : network.part_.at_least(layout().size());
       network.nodes_[i].layer->backward(call);
