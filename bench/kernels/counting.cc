@@ -2,12 +2,6 @@
 
 #include "kernels/cuda_on_cpu/machine/counts.h"
 
-// Defined in programs that are linked with translated kernels; null elsewhere.
-namespace skewbench::cuda_on_cpu {
-extern void (*on_launch)(const LaunchReport&) __attribute__((weak));
-extern bool counts_launches __attribute__((weak));
-}  // namespace skewbench::cuda_on_cpu
-
 namespace skewbench::bench_kernels {
 namespace {
 
@@ -24,10 +18,6 @@ void record(const cuda_on_cpu::LaunchReport& launch) {
 
 std::vector<LaunchCount> count_launches(const std::function<void()>& call) {
   recorded.clear();
-  if (&cuda_on_cpu::on_launch == nullptr || &cuda_on_cpu::counts_launches == nullptr) {
-    call();
-    return {};
-  }
   cuda_on_cpu::on_launch = record;
   cuda_on_cpu::counts_launches = true;
   call();

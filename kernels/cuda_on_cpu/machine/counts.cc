@@ -90,9 +90,6 @@ void write_file() {
 
 }  // namespace
 
-bool counts_launches = false;
-void (*on_launch)(const LaunchReport& report) = nullptr;
-
 void Counts::add(const Counts& other) {
   for (const Field& field : kFields) this->*field.value += other.*field.value;
 }

@@ -20,7 +20,10 @@ struct Counts {
 };
 
 /// Enables counting for subsequent launches, which slows them down. Independent of the settings.
-extern bool counts_launches;
+inline bool counts_launches = false;
+
+/// While set, kernels are not executed, so that the stream_operations of a large problem can be counted quickly.
+inline bool skips_kernels = false;
 
 /// Kernels, copies, fills and graph launches that the host has enqueued. Stays 0 in a program that is linked for a GPU.
 inline uint64_t stream_operations = 0;
@@ -34,7 +37,7 @@ struct LaunchReport {
 };
 
 /// If set, called by the launching thread after each launch that ends without a finding.
-extern void (*on_launch)(const LaunchReport& report);
+inline void (*on_launch)(const LaunchReport& report) = nullptr;
 
 // --- internal
 enum class Space : uint32_t;

@@ -40,6 +40,7 @@ Block& block_of_thread(std::size_t i) {
 }  // namespace
 
 void run_grid(Launch& launch) {
+  if (skips_kernels) return;
   const Settings& s = settings();
   modes = (s.checks ? uint32_t{kChecks} : 0u) | (counts_launches || !s.counts_file.empty() ? uint32_t{kCounts} : 0u);
   static uint32_t launches = 0;
