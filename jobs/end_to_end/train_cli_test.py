@@ -121,7 +121,7 @@ class NamesAndSizes(TrainTest):
 
     def test_impossible_combinations(self):
         self.refuse_all([
-            ("tree", "--algorithm relaysgd --topology ring"),
+            ("tree", "--algorithm relaysgd --topology complete"),
             ("torus of 5", "--topology torus --workers 5"),
             ("32", "--topology social_network --workers 16"),
             ("at most 0.5", "--weights edge:0.6"),
@@ -160,7 +160,7 @@ class NamesAndSizes(TrainTest):
             ("classes", {"skew": "label-mod", "workers": "5"}),
             ("samples", {"workers": "65"}),
             ("all_reduce_sgd: .*complete", {"algorithm": "all_reduce_sgd"}),
-            ("relaysgd: .*tree", {"algorithm": "relaysgd"}),
+            ("relaysgd: .*tree", {"algorithm": "relaysgd", "topology": "complete"}),
             ("8x8 .* 9 pixels of padding: the maximum is 8", {"augment": "crop:9"}),
             ("mlp", {"norm": "batch"}),
         ]:
@@ -197,6 +197,7 @@ class NamesAndSizes(TrainTest):
         self.assertEqual(self.run_train(*options, *"--as-published --codec none --seed=01 --momentum 9e-1 --norm group:2".split(),
                                         "--show-case")[:2], (0, case))
         self.assertIn("/base/", self.run_train("--topology", "base:2", "--show-case")[1])
+        self.assertIn("/chain/", self.run_train("--algorithm", "relaysgd", "--topology", "ring", "--show-case")[1])
 
     def test_the_list_has_a_sentence_for_every_name(self):
         code, output, _ = self.run_train("--list")
