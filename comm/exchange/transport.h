@@ -42,7 +42,7 @@ class Transport {
   virtual bool reads_in_place(int, int64_t) const { return false; }
 
   /// Starts sending, after all queued work that writes `sends`. Every rank calls it, even with empty lists. `receives` must stay valid
-  /// until await() returns. Neither this nor progress() makes the host or the queue wait, so that other workers can compute meanwhile.
+  /// until await() returns. Neither this nor progress() waits for messages in flight, so that other workers can compute meanwhile.
   virtual void begin(const std::vector<Message>& sends, std::vector<Message>& receives) = 0;
 
   /// Drives communication, so call it regularly. Returns how many leading bytes of every message have arrived, or kWhole once all are

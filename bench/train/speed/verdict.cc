@@ -17,6 +17,7 @@ bool is_same(Task<float>& task, Task<float>& reference, const float* parameters,
   const Memory memory = task.memory().on_device() ? task.memory() : Memory();
   Buffer<float> gradient(memory, std::ssize(got));
   const int64_t bytes = std::ssize(got) * int64_t{sizeof(float)};
+  if (memory.on_device()) task.loss_and_gradient(parameters, batch, gradient.data());  // only later calls use the graph that is timed
   memory.zero(gradient.data(), bytes);
   const double loss = task.loss_and_gradient(parameters, batch, gradient.data());
   memory.download(got.data(), gradient.data(), bytes);
