@@ -19,6 +19,8 @@ def check_dataset(name, dataset):
         raise Error(f"{name}= is a {type(dataset).__name__} with the keys {list(dataset)[:5]}, but must be a single dataset")
     if isinstance(dataset, (str, data.IterableDataset)) or not (hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")):
         raise Error(f"{name}= must be a dataset with __len__ and __getitem__, but has the type {type(dataset).__name__}")
+    if isinstance(dataset, tuple) and len(dataset) == 2 and all(hasattr(part, "shape") for part in dataset):
+        raise Error(f"{name}= is a pair of arrays, but must be a dataset such as TensorDataset(inputs, targets)")
     if len(dataset) == 0:
         raise Error(f"the {name} set has no samples")
 

@@ -23,16 +23,17 @@ from . import Error
 from .rank import Connection, tensor_at
 
 SOCKET = 3  # kPythonSocket in bench/train/tasks/python_process.cc
+CONSTANTS = {"True": True, "true": True, "False": False, "false": False, "None": None}
 
 
 def parse_arguments(text):
-    """Converts ":a=1,b=x%2Fy" to {"a": 1, "b": "x/y"}. Values are int, float or str."""
+    """Converts ":a=1,b=x%2Fy" to {"a": 1, "b": "x/y"}. Values are bool, None, int, float or str."""
 
     def convert(value):
-        for kind in (int, float):
+        for kind in () if "_" in value else (int, float):  # Python would read the name 2020_01 as a number
             with contextlib.suppress(ValueError):
                 return kind(value)
-        return value.replace("%2F", "/")
+        return CONSTANTS.get(value, value.replace("%2F", "/"))
 
     return {key: convert(value) for key, _, value in (pair.partition("=") for pair in text[1:].split(",") if pair)}
 

@@ -57,6 +57,7 @@ class WithoutPyTorch(TaskTest):
         case, arguments = self.show("--task", f"{file}:c=x/y,b=1.00,a=02"), ":a=2,b=1.0,c=x%2Fy"
         self.assertEqual(case, f"train:own/x01.py@{zlib.crc32(b'first'):08x}{arguments}/own/ring/n16/iid/d_psgd/seed1")
         self.assertEqual(repr(serve.parse_arguments(arguments)), "{'a': 2, 'b': 1.0, 'c': 'x/y'}")
+        self.assertEqual(list(serve.parse_arguments(":a=False,b=true,c=None,d=none,e=1_2").values()), [False, True, None, "none", "1_2"])
         self.assertEqual(self.show("--case", case), case)
         write_file(file, "second")
         self.fails("x01.py does not match", {"case": case, "task": str(file)})

@@ -180,6 +180,15 @@ class TaskRunner:
             raise Error("a worker has no samples for its batch")
         return batches.apply(lambda tensor: tensor.to(self._device), batch), count
 
+    def _call_with_whole(self, batch):
+        layer = self._task.model
+        while type(layer) is nn.Sequential and len(layer):
+            layer = layer[0]
+        if type(layer).__module__.startswith("torch.nn.modules.") and not isinstance(layer, nn.Identity):
+            remedy = "pass loss=" if self._task.loss is None else f"keep only the target and one input of the columns {list(batch)}"
+            raise Error(f"nn.{type(layer).__name__} takes one tensor and not a whole batch, so {remedy}")
+        return self._task.model(batch)
+
     def _call_with_columns(self, batch):
         model, has_own_loss, key = self._task.model, self._task.loss is None, batches.target_key(batch)
         split_column = self._task.labels if isinstance(self._task.labels, str) else None
@@ -187,7 +196,7 @@ class TaskRunner:
         named = {name: value for name, value in batch.items() if name in self._names and name != key}
         if not named and (self._needs_position or not self._takes_any_name):
             if self._takes_one and (has_own_loss or len(tensors) != 1 or self._names == ["batch"]):
-                return model(batch)
+                return self._call_with_whole(batch)
             return model(*tensors.values(), *([batch[key]] if has_own_loss and key else []))
         if has_own_loss and key:
             named[batches.target_key(self._names) or key] = batch[key]
@@ -199,9 +208,11 @@ class TaskRunner:
             return self._call_with_columns(batch)
         if not isinstance(batch, (tuple, list)):
             return model(batch)
+        if len(batch) == 2 and isinstance(batch[0], Mapping) and len(self._names) > 1 and self._names[0] in batch[0]:
+            return self._call_with_columns({**batch[0], "labels": batch[1]})
         if self._task.loss is not None:
             return model(*batch[:-1])
-        return model(batch) if self._takes_one and len(batch) > 1 else model(*batch)
+        return self._call_with_whole(batch) if self._takes_one and len(batch) > 1 else model(*batch)
 
     def _forward(self, batch, is_training):
         """Returns the loss, the scores and the target. The last two may be None."""

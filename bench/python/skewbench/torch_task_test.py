@@ -66,6 +66,18 @@ class TaskTest(unittest.TestCase):
         warnings.filterwarnings("error", module="skewbench")
 
 
+class CallTest(TaskTest):
+    def test_a_pair_of_named_inputs_and_target_is_passed_by_name(self):
+        model, named = nn.Bilinear(6, 6, 3), [({"input2": x.abs(), "input1": x}, y) for x, y in VECTORS]
+        self.assertTrue(torch.equal(Worker(copy.deepcopy(model), named).gradient(), Worker(model, TensorDataset(X, X.abs(), Y)).gradient()))
+
+    def test_common_slips_name_their_remedy(self):
+        columns = [{"x": x, "id": 0, "label": y} for x, y in VECTORS]
+        for options, remedy in (({"loss": None}, "pass loss="), ({"data": (X, X)}, "TensorDataset"), ({"data": columns}, "one input")):
+            with self.assertRaisesRegex(Error, remedy):
+                Worker(nn.Sequential(nn.Linear(6, 3)), **options)
+
+
 class ModuleTest(TaskTest):
     def assert_trains_like_pytorch(self, model, data=VECTORS, tolerance=1e-5, **options):
         """Compares three steps of SGD and an evaluation, while another worker uses the module between the steps."""
