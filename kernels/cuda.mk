@@ -10,18 +10,17 @@ bench-kernels: setup ## time host kernels, count the work of CUDA kernels
 	$(PAUSING) $(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
 	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
 
-bench-gpu: ## time CUDA kernels and cuDNN on a GPU; OPTIONS=
-	python3 -m jobs.gpu.gpu_run check
-	$(REPORT_MISSING_LIBRARIES)
-	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels
-	$(PAUSING) python3 -m jobs.gpu.gpu_run bench --build $(BUILD) $(OPTIONS)
-
 REPORT_MISSING_LIBRARIES = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
-test-gpu: ## all CUDA tests on a GPU; writes results/gpu/
-	python3 -m jobs.gpu.gpu_run check
+bench-gpu: ## time kernels and steps on a GPU; OPTIONS= of gpu_day
+test-gpu: ## all CUDA tests on a GPU; both write results/gpu/
+bench-gpu: private PHASES = kernels,steps,pytorch,ncu
+test-gpu: private PHASES = train,tests,sanitizer
+bench-gpu test-gpu:
+	$(if $(NVCC),python3 -m jobs.gpu.gpu_run,echo '$@: there is no nvcc, so there are no CUDA kernels to run' >&2; exit 1)
 	$(REPORT_MISSING_LIBRARIES)
-	+$(PARALLEL_MAKE) $(GPU_TESTS)
-	$(PAUSING) python3 -m jobs.gpu.gpu_run test --build $(BUILD)
+	+$(PARALLEL_MAKE) $(PROGRAMS) $(if $(filter test-gpu,$@),$(GPU_TESTS))
+	$(PAUSING) python3 -m jobs.gpu.gpu_run $(BUILD) --full --minutes 120 --phases $(PHASES) --out results/gpu \
+	  $(if $(TASK_PYTHON),--python $(call quote,$(TASK_PYTHON))) $(OPTIONS)
 
 cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
