@@ -75,6 +75,7 @@ other_driver = $(if $(shell command -v $(OTHER_MPICXX)),$(PARALLEL_MAKE) NVCC= B
 test-full: setup ## all tests, including the long matrices
 	+$(call build_tests,--full)
 	+$(if $(findstring mpi,$(or $(ONLY),mpi)),$(other_driver))
+	+$(if $(and $(findstring undle,$(or $(ONLY),bundle)),$(CAN_BUNDLE)),$(MAKE) --no-print-directory bundle)
 	$(PAUSING) $(RUN_TESTS) --full
 
 ## Build and install
@@ -118,6 +119,19 @@ install: build ## install the command `skewbench` into PREFIX=/usr/local
 
 uninstall: ## remove it from PREFIX; both take DESTDIR
 	jobs/setup/install_programs.sh $(INSTALL_TO)
+
+# The bundle runs on other processors. It has a build folder of its own, unless BUILD was compiled for the same ones.
+.PHONY: bundle packed
+BUNDLE_MARCH = $(patsubst native,x86-64-v3,$(MARCH))
+BUNDLE_BUILD = $(BUILD)$(if $(filter -march=$(BUNDLE_MARCH),$(shell cat $(BUILD)/stamps/compile 2>/dev/null)),,-$(BUNDLE_MARCH))
+CAN_BUNDLE   = $(if $(SANITIZE),,$(and $(filter x86_64,$(shell uname -m)),$(findstring Open MPI 4.,$(shell $(MPICXX) --showme:version 2>&1))))
+bundle: ## pack programs, tests and libraries for a bare machine
+	$(call set_up,fashion_mnist python tools)
+	+$(PARALLEL_MAKE) BUILD=$(BUNDLE_BUILD) MARCH=$(BUNDLE_MARCH) ARCHIVE=$(BUILD)/skewbench.tar.xz packed
+
+packed: $(if $(and $(filter packed,$(MAKECMDGOALS)),$(CAN_BUNDLE)),$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS))
+	$(if $^,,$(error make bundle needs x86-64, Open MPI 4 and a build without SANITIZE))
+	CXX='$(CXX)' python3 -m jobs.bundle.pack --build $(BUILD) --out $(ARCHIVE) --toolkit '$(CUDA_HOME)' $^
 
 ## Train; SWEEP=jobs/sweeps/NAME.toml
 .PHONY: data

@@ -75,6 +75,7 @@ GitState git_state() {
   std::error_code error;
   const fs::path folder = fs::read_symlink("/proc/self/exe", error).parent_path();
   if (error) return {};
+  if (GitState packed; std::ifstream(folder / "revision") >> packed.revision >> packed.dirty) return packed;  // from `make bundle`
   const std::vector<std::string> git = {"git", "--no-optional-locks", "-C", folder.string()};
   const auto ask = [&git](std::initializer_list<std::string> command) {
     auto arguments = git;
