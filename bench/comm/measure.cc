@@ -168,6 +168,7 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   cost[0] = MPI_Wtime() - cost[0];
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
   const int samples = static_cast<int>(std::clamp<double>(budget / cost[0], kMinSamples, kMaxSamples));
+  while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();  // the graphs of a period carry different loads
   const Load load = load_of(*fixture, communicator, sampler.rounds());
   row.payload_bytes = load.payload, row.wire_bytes = load.wire;
 
