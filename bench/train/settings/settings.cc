@@ -248,7 +248,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   if (objection.empty()) options.set("as-published", "false");  // it has no effect
   const int workers = static_cast<int>(positive(options, "workers", topology::kMostWorkers));
   // RelaySum runs on a spanning tree of the network. That of a ring is a chain; other graphs have several kinds, so the user must choose.
-  if (algorithm.entry.runs_on == trees && options.text("topology") == "ring") options.set("topology", "chain");
+  if (algorithm.entry.runs_on == trees && options.text("topology") == "ring") options.set("topology", located["topology"] = "chain");
   Settings settings{.options = options,
                     .case_string = to_case_string(options),
                     .data = data,
