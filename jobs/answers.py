@@ -39,6 +39,8 @@ CASES = {
     "push-sum": "sgp:exchanges=1 --topology binary_tree",  # unequal degrees move its weights away from 1
     "qg_gutm": "qg_gutm:mu=0.05",
     "qg_gutm without tracking": "qg_gutm:mu=0",  # "QG-DSGDm" in DPA's table
+    "relaysgd": "relaysgd --topology binary_tree",  # on a ring it would use only the chain inside
+    "relaysgd_grad": "relaysgd_grad --topology binary_tree",
     "RelaySum": "relaysgd --topology chain",  # one matrix cannot describe two trees
     "scadles": "scadles --stream 8,16,24,32,40",
     "scaffold": "scaffold --momentum 0",
