@@ -228,6 +228,10 @@ lint: ## check the repository's rules and formatting
 	$(call set_up,all_but_python) format
 	python3 -m jobs.lint --formatter $(FORMATTER)
 
+.PHONY: docs
+docs: venv ## regenerate the numbers in the documentation; CHECK=1
+	$(PYTHON) -m analysis.docs $(if $(CHECK),--check)
+
 .PHONY: answers
 answers: driver ## rewrite the known answers in results/answers.csv
 	$(PYTHON) -m jobs.answers --build $(BUILD)

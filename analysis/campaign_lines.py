@@ -3,10 +3,12 @@
 A line is a dict of strings. A case may have several lines, from a repeat or another revision. Tables use the first.
 """
 
+import copy
 import csv
 import fcntl
 import functools
 import hashlib
+import io
 import itertools
 import os
 import shlex
@@ -73,9 +75,17 @@ def same_digits(one, other):
 
 def read(path=PATH):
     """Returns all lines in the order of the file; none if there is no file. Raises sweep_file.SweepError for a damaged line."""
-    if not Path(path).exists():
-        return []
-    with open(path, newline="", encoding="utf-8-sig", errors="replace") as file:
+    return [dict(line) for line, _ in _lines_and_runs(path)]
+
+
+def _lines_and_runs(path):
+    return _parse(path, Path(path).read_bytes(), tuple(_renames())) if Path(path).exists() else []
+
+
+@functools.lru_cache(maxsize=8)
+def _parse(path, content, _renamings):
+    """Returns [(line, LineRun)]. The cache lets many tables share one pass over a file."""
+    with io.StringIO(content.decode("utf-8-sig", "replace"), newline="") as file:
         reader, lines = csv.reader(file, strict=True), []
         try:
             if next(reader, COLUMNS) != COLUMNS:
@@ -83,9 +93,9 @@ def read(path=PATH):
             for fields in (row for row in reader if row and row != COLUMNS):  # joined files repeat the header
                 if len(fields) != len(COLUMNS):
                     raise ValueError(f"it has {len(fields)} of {len(COLUMNS)} columns")
-                lines.append(dict(zip(COLUMNS, fields)))
-                run_of(lines[-1])
-                float(lines[-1]["core_seconds"])
+                line = dict(zip(COLUMNS, fields))
+                lines.append((line, run_of(line, path)))
+                float(line["core_seconds"])
         except (ValueError, csv.Error) as error:
             raise sweep_file.SweepError(f"line {reader.line_num} of {sweep_file.relative(path)} is damaged: {error}") from None
     return lines
@@ -196,7 +206,7 @@ def cases(path=PATH, train=None):
 
     If the driver `train` is built, the cases get its names, which may have changed since their lines were written.
     """
-    found, runs = {}, [run_of(line, path) for line in read(path)]
+    found, runs = {}, [copy.copy(run) for _, run in _lines_and_runs(path)]
     names = present_names(train, [run.config for run in runs]) if runs and train and Path(train).exists() else []
     for run, name in itertools.zip_longest(runs, names):
         run.case = name if isinstance(name, str) else run.case
