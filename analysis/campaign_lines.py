@@ -32,6 +32,7 @@ CURVES = {  # column: (significant digits, its value at each evaluation of a run
     "loss_of_average": (17, lambda run: run.rows["loss_of_average"]),
     "consensus_distance": (4, lambda run: run.rows["consensus_distance"]),
 }
+STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
 COLUMNS = ["case", *ENVIRONMENT, "started", "core_seconds", "verdict", "warning", "digest", *CURVES, "recorded", "lowest_loss",
            "evaluated_workers", "class_histogram", "options"]
 
@@ -43,6 +44,8 @@ def line_of(run, core_seconds=None):
     steps = run.rows["step"]
     kept = np.isin(steps, [0, run.steps_to_optimum(result_table.SUBOPTIMALITY), steps[-1]] if "lowest_loss" in run.model else steps)
     recorded = {key: values.mean(axis=1) for key, values in run.recorded.items()} | {results_file.CLOCK: run.seconds("virtual")}
+    if (star := run.payload_up_and_down()) is not None:
+        recorded |= dict(zip(STAR, star.T))
     return {
         "case": run.case, **{column: run.environment.get(key, "unknown") for column, key in ENVIRONMENT.items()},
         "started": run.started, "core_seconds": f"{core_seconds:.1f}", "verdict": run.verdict,
@@ -168,6 +171,9 @@ class LineRun(results_file.Run):
 
     def accuracy_percent(self, metric="mean"):
         return 100 * self.rows["accuracy"][:, 0] if metric == "mean" else super().accuracy_percent(metric)
+
+    def payload_up_and_down(self):
+        return np.hstack([self.recorded[key] for key in STAR]) if STAR[0] in self.recorded else None
 
 
 def run_of(line, path=PATH):

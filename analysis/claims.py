@@ -1,28 +1,7 @@
-"""Judges findings as HOLDS, FAILS or UNDECIDED, using a 95 % t interval over seeds.
+"""Judges the findings of a claim file as SEEN, NOT SEEN or UNDECIDED. jobs/claims/format.md has the format and the rules."""
 
-A claim file, jobs/claims/NAME.toml, is a sweep file with one table per finding:
-
-    [[finding]]
-    sentence = "d_psgd loses more accuracy at dirichlet:0.1 than at dirichlet:1"
-    metric = "accuracy"                                        # one of METRICS, or a value that the run recorded
-    of = { algorithm = "d_psgd", skew = "dirichlet:1" }        # selects one case per seed; a list of tables gives their sum
-    minus = { algorithm = "d_psgd", skew = "dirichlet:0.1" }   # optional: a difference, or `over` for a ratio (on a log scale)
-    above = 2                                                  # the margin; or `below`
-
-`target = 80` takes the metric at the first evaluation with a mean accuracy of 80 %. On tasks with a known minimum loss, the target is
-the distance to that minimum. If an option has a list of values, the run with the smallest metric counts for each seed.
-
-A finding HOLDS if the whole interval of the mean, paired by seed, is beyond the margin. It FAILS if the whole interval falls short.
-- A diverged run has chance accuracy and reaches no target.
-- A missed target counts as the cost of the whole run if the miss supports the finding. Otherwise the finding FAILS, or is UNDECIDED if
-  the other side also missed the target on that seed.
-- A missing or NaN value leaves the finding UNDECIDED.
-"""
-
-import csv
-import itertools
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import numpy as np
@@ -30,7 +9,7 @@ import numpy as np
 from analysis import layout, result_table, sweep_file
 from analysis.published import ACCURACIES
 
-HOLDS, FAILS, UNDECIDED = "HOLDS", "FAILS", "UNDECIDED"
+VERDICTS = SEEN, UNDECIDED, NOT_SEEN = "SEEN", "UNDECIDED", "NOT SEEN"
 METRICS = {  # metric: (label, function that returns one value per evaluation of a run)
     "accuracy": ("accuracy in %", lambda run: run.accuracy_percent("mean")),  # of the mean worker
     "worst": ("worst worker's accuracy in %", lambda run: run.accuracy_percent("worst")),
@@ -41,8 +20,6 @@ METRICS = {  # metric: (label, function that returns one value per evaluation of
     "payload": ("bytes per worker", lambda run: run.payload_per_worker()),
     "payload_up": ("upload bytes per worker", lambda run: run.payload_up_and_down()[:, 0]),
     "virtual_seconds": ("virtual seconds", lambda run: run.seconds("virtual")),
-    "buffered_seconds": ("seconds of stream in a buffer",
-                         lambda run: (run.recorded["buffered_samples"] / run.recorded["stream_rate"]).mean(axis=1)),
     "steps": ("steps", lambda run: run.rows["step"]),
 }
 FEWEST_SEEDS = 5
@@ -50,41 +27,6 @@ FEWEST_SEEDS = 5
 QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
              2.1199, 2.1098, 2.1009, 2.0930)
 MOST_SEEDS = len(QUANTILES) + 1
-COLUMNS = ["case", "build", "verdict", "seconds", "numbers"]
-
-
-@dataclass
-class Row:
-    """A line of claims.csv with the metrics of one run. `seconds` are core-seconds."""
-
-    case: str
-    build: str
-    verdict: str
-    seconds: float
-    numbers: dict
-
-
-def read_rows(path):
-    """Returns {case string: its latest Row}. Metrics from earlier lines of the same build are merged in."""
-    rows = {}
-    if path.exists():
-        with open(path, newline="", encoding="utf-8-sig") as file:
-            for line in csv.DictReader(file):
-                numbers = {name: float(value) for name, _, value in (text.partition("=") for text in line["numbers"].split())}
-                if line["case"] in rows and rows[line["case"]].build == line["build"]:
-                    numbers = {**rows[line["case"]].numbers, **numbers}
-                rows[line["case"]] = Row(line["case"], line["build"], line["verdict"], float(line["seconds"]), numbers)
-    return rows
-
-
-def append_row(path, row):
-    is_first = not path.exists()
-    with open(path, "a", newline="", encoding="utf-8") as file:
-        writer = csv.writer(file, lineterminator="\n")
-        if is_first:
-            writer.writerow(COLUMNS)
-        numbers = " ".join(f"{name}={value:.9g}" for name, value in sorted(row.numbers.items()))
-        writer.writerow([row.case, row.build, row.verdict, f"{row.seconds:.1f}", numbers])
 
 
 def number_of(run, name, last=1, epoch=None):
@@ -109,9 +51,10 @@ def number_of(run, name, last=1, epoch=None):
 
 @dataclass
 class Effect:
-    """A verdict, the mean of each term in file order, and the effect's mean and confidence interval."""
+    """A verdict, the number of seeds behind it, the mean of each term in file order, and the effect's mean and confidence interval."""
 
     verdict: str
+    seeds: int
     means: list
     middle: float = math.nan
     low: float = math.nan
@@ -125,10 +68,23 @@ def interval(values):
     return float(mean), float(mean - half), float(mean + half)
 
 
+def _matching(options, cases):
+    """Returns the cases that have the given value, or one of the listed values, for every option."""
+    for name, value in options.items():
+        wanted = list(map(str, _as_list(value)))
+        cases = [case for case in cases
+                 if any(result_table.same(str(case.options.get(name, case.config.get(name))), item) for item in wanted)]
+    return cases
+
+
+def _as_list(value):
+    return value if isinstance(value, list) else [value]
+
+
 class Finding:
     """One [[finding]] of a claim file and the cases that it compares. Raises sweep_file.SweepError if it is invalid."""
 
-    KEYS = {"sentence", "metric", "target", "of", "minus", "over", "above", "below"}
+    KEYS = {"sentence", "metric", "target", "of", "minus", "over", "each", "above", "below"}
 
     def __init__(self, table, cases, where):
         self.table, self.where = table, where
@@ -140,25 +96,23 @@ class Finding:
         self.sentence, self.is_ratio = table["sentence"], "over" in table
         self.margin, self.is_above = float(table.get("above", table.get("below"))), "above" in table
         self.name = f"{table['metric']}@{table['target']:g}" if "target" in table else table["metric"]
-        self.terms = []  # (sign, {seed: cases whose minimum counts})
-        for sign, key in ((1, "of"), (-1, "over" if self.is_ratio else "minus")):
-            options = table.get(key, [])
-            options = options if isinstance(options, list) else [options]
-            self.terms += [(sign, self._choose(chosen, cases)) for chosen in options]
-        if len({frozenset(chosen) for _, chosen in self.terms}) > 1:
+        own, rivals = _as_list(table["of"]), _as_list(table.get("over", table.get("minus", [])))
+        self.signs = np.array([1] * len(own) + [-1] * len(rivals))
+        # One comparison per value of `each`. It is a list of terms, and a term is {seed: cases whose minimum counts}.
+        self.comparisons = [[self._choose(options, cases) for options in own + [rival | variant for rival in rivals]]
+                            for variant in sweep_file.combinations(table.get("each", {}))]
+        terms = [term for comparison in self.comparisons for term in comparison]
+        if len(set(map(frozenset, terms))) > 1:
             raise sweep_file.SweepError(f"{where}: its cases do not have the same seeds, and cannot be paired")
-        self.seeds = sorted(self.terms[0][1], key=float)
+        self.seeds = {seed: [case for term in terms for case in term[seed]] for seed in terms[0]}
+        self.cases = {case.text: case for found in self.seeds.values() for case in found}
         if not FEWEST_SEEDS <= len(self.seeds) <= MOST_SEEDS:
             raise sweep_file.SweepError(f"{where} has {len(self.seeds)} seeds; a finding needs {FEWEST_SEEDS} to {MOST_SEEDS}")
 
     def _choose(self, options, cases):
-        values = {name: [str(item) for item in value] if isinstance(value, list) else [str(value)] for name, value in options.items()}
-        chosen = {}
-        for case in cases:
-            stated = {**case.config, **{name: str(value) for name, value in case.options.items()}}
-            if all(any(result_table.same(stated.get(name), item) for item in wanted) for name, wanted in values.items()):
-                chosen.setdefault(stated["seed"], []).append(case.text)
-        count = math.prod(map(len, values.values()))
+        chosen, count = {}, len(sweep_file.combinations(options))
+        for case in _matching(options, cases):
+            chosen.setdefault(case.config["seed"], []).append(case)
         if not chosen or any(len(found) != count for found in chosen.values()):
             found = next((len(found) for found in chosen.values() if len(found) != count), 0)
             raise sweep_file.SweepError(f"{self.where}: {options} matches {found} cases per seed, not {count}")
@@ -170,85 +124,117 @@ class Finding:
         metric = self.table["metric"]
         return "ratio" if self.is_ratio else "points of accuracy" if metric in ACCURACIES else METRICS.get(metric, (metric,))[0]
 
-    def numbers_needed(self):
-        """Returns {case string: required metrics}."""
-        names = {self.name, self.name.partition("@")[0]}
-        return {case: names for _, chosen in self.terms for found in chosen.values() for case in found}
+    def judge(self, runs):
+        """Returns the least favourable Effect of the comparisons, over the seeds whose runs are all in `runs`, {case string: Run}."""
+        seeds = [seed for seed, cases in self.seeds.items() if all(case.text in runs for case in cases)]
+        if len(seeds) < 2:
+            return Effect(UNDECIDED, len(seeds), [], reason="too few seeds have run")
 
-    def _numbers(self, rows, name):
-        """Returns a [terms, seeds] array, with NaN for missing runs or metrics."""
-        def least(cases):
-            found = [rows[case].numbers.get(name, math.nan) if case in rows else math.nan for case in cases]
-            return math.nan if any(map(math.isnan, found)) else min(found)
+        def numbers(terms, name):
+            return np.array([[np.min([number_of(runs[case.text], name) for case in term[seed]]) for seed in seeds] for term in terms])
 
-        return np.array([[least(chosen[seed]) for seed in self.seeds] for _, chosen in self.terms])
+        effects = [self._effect(numbers(terms, self.name), numbers(terms, self.table["metric"])) for terms in self.comparisons]
+        worst = max(effects, key=lambda effect: (VERDICTS.index(effect.verdict), -effect.middle if self.is_above else effect.middle))
+        return worst if len(seeds) == len(self.seeds) else replace(worst, verdict=UNDECIDED)
 
-    def judge(self, rows):
-        """Returns the Effect measured in `rows`."""
-        numbers, signs = self._numbers(rows, self.name), np.array([sign for sign, _ in self.terms])
-        never = np.isinf(numbers)
-        supports = ((signs > 0) == self.is_above)[:, None]
-        numbers = np.where(never & supports, self._numbers(rows, self.name.partition("@")[0]), numbers)
+    def _effect(self, numbers, at_the_end):
+        """Judges [terms, seeds] values of the metric, which are infinite where a run misses its target."""
+        never, seeds = np.isinf(numbers), numbers.shape[1]
+        supports = ((self.signs > 0) == self.is_above)[:, None]
+        numbers = np.where(never & supports, at_the_end, numbers)
         scaled = np.log(numbers) if self.is_ratio else numbers
         means = np.exp(scaled.mean(axis=1)) if self.is_ratio else numbers.mean(axis=1)
         if np.isnan(numbers).any():
-            missing = sum(case not in rows for case in self.numbers_needed())
-            return Effect(UNDECIDED, means,
-                          reason=f"{missing} of {len(self.numbers_needed())} runs are missing" if missing else "a number is NaN")
+            return Effect(UNDECIDED, seeds, means, reason="a number is NaN")
         if np.isinf(numbers).any():
-            reason = f"the target is not reached on {np.isinf(numbers).any(axis=0).sum()} of {len(self.seeds)} seeds"
-            return Effect(UNDECIDED if never.all(axis=0).any() else FAILS, means, reason=reason)
-        found = interval(signs @ scaled)
+            reason = f"the target is not reached on {np.isinf(numbers).any(axis=0).sum()} of {seeds} seeds"
+            return Effect(UNDECIDED if never.all(axis=0).any() else NOT_SEEN, seeds, means, reason=reason)
+        found = interval(self.signs @ scaled)
         middle, low, high = map(math.exp, found) if self.is_ratio else found
         beyond, short = (low > self.margin, high < self.margin) if self.is_above else (high < self.margin, low > self.margin)
-        return Effect(HOLDS if beyond else FAILS if short else UNDECIDED, means, middle, low, high)
+        return Effect(SEEN if beyond else NOT_SEEN if short else UNDECIDED, seeds, means, middle, low, high)
 
     def text(self, effect):
-        """Formats an effect, such as "accuracy in %: 81.2 - 75.1 = 6.1 (4.9 to 7.3), claimed above 2"."""
+        """Formats an effect, such as "accuracy in %: 81.20 - 75.10 = 6.10 (4.90 to 7.30), claimed above 2"."""
         metric, _, target = self.name.partition("@")
-        write = result_table.bytes_text if metric.startswith("payload") else ("{:.1f}" if metric in ACCURACIES else "{:.3g}").format
-        effects = [("{:.3g}" if self.is_ratio or metric not in ACCURACIES else "{:.1f}").format(value)
-                   for value in (effect.middle, effect.low, effect.high)]
+        write = result_table.bytes_text if metric.startswith("payload") else "{:.2f}".format if metric in ACCURACIES else _three_digits
+        middle, low, high = map(_three_digits if self.is_ratio else write, (effect.middle, effect.low, effect.high))
         signs = {1: "*", -1: "/"} if self.is_ratio else {1: "+", -1: "-"}
-        parts = [f"{signs[sign]} {write(mean)}" for (sign, _), mean in zip(self.terms, effect.means)]
+        parts = [f"{signs[sign]} {write(mean)}" for sign, mean in zip(self.signs, effect.means)]
         until = f" until {target}{' %' if float(target) >= 1 else ''}" if target else ""
         what = METRICS.get(metric, (metric.replace("_", " "),))[0] + until
-        shown = effect.reason or f"{' '.join(parts)[2:] + ' = ' if parts[1:] else ''}{effects[0]} ({effects[1]} to {effects[2]})"
+        shown = effect.reason or f"{' '.join(parts)[2:] + ' = ' if parts[1:] else ''}{middle} ({low} to {high})"
         return f"{what}: {shown}, claimed {'above' if self.is_above else 'below'} {self.margin:g}"
+
+    def scope(self, effect):
+        """Returns the runs behind a verdict, such as "fashion_mnist, mlp, 16 workers, 1200 steps, only 4 of 10 seeds"."""
+        def values(option):
+            return " and ".join(dict.fromkeys(case.config.get(option, "").partition(":")[0] for case in self.cases.values()))
+
+        epochs = values("epochs")
+        length = epochs.replace("steps", " steps") if "steps" in epochs else f"{epochs} epoch{'' if epochs == '1' else 's'}"
+        seeds = f"{f'only {effect.seeds} of ' if effect.seeds < len(self.seeds) else ''}{len(self.seeds)} seeds"
+        return ", ".join(filter(None, dict.fromkeys([values("dataset"), values("model"), f"{values('workers')} workers", length, seeds])))
+
+
+def _three_digits(value):
+    return f"{float(f'{value:.3g}'):g}"
 
 
 class Claim:
-    """A claim file and its cases (sweep_file.Case)."""
+    """A claim file and the cases that its findings compare, as the driver `train` names them. Raises sweep_file.SweepError.
 
-    def __init__(self, path, table, cases):
-        self.name, self.sentence, self.source = path.stem, table["reason"], table.get("source", "")
-        self.cases = {case.text: case for case in cases}
-        self.findings = [Finding(found, cases, f"{path} [[finding]] number {number}")
-                         for number, found in enumerate(table.get("finding", []), 1)]
-        if not self.findings or not self.source:
-            raise sweep_file.SweepError(f"{path} needs 'source', the paper, and at least one [[finding]]")
+    A case whose learning rate is not tuned yet has a placeholder. `in_campaign` says that the campaign tunes and runs the cases.
+    """
 
-    def numbers_needed(self):
-        needed = {}
-        for case, names in itertools.chain.from_iterable(finding.numbers_needed().items() for finding in self.findings):
-            needed.setdefault(case, {"accuracy", "payload"}).update(names)
-        return needed
+    def __init__(self, path, train, overrides=()):
+        table = sweep_file.read_toml(path)
+        if not all(table.get(key) for key in ("reason", "source", "finding")):
+            raise sweep_file.SweepError(f"{path} needs 'reason', 'source' and at least one [[finding]]")
+        self.path, self.sentence, self.source, self.in_campaign = path, table["reason"], table["source"], "campaign" in table
+        shared = table.get("campaign", {"sweep": path.name})
+        if not isinstance(shared, dict) or not isinstance(sweep := shared.pop("sweep", None), str):
+            raise sweep_file.SweepError(f"{path}: [campaign] needs 'sweep', the path of a sweep file")
+        cases = _matching(shared, sweep_file.read(path.parent / sweep, train, overrides, guess=True).cases)
+        self.findings = [Finding(found, cases, f"{path} [[finding]] number {number}") for number, found in enumerate(table["finding"], 1)]
+        self.cases = {text: case for finding in self.findings for text, case in finding.cases.items()}
 
-    def judge(self, rows):
-        """Returns (overall verdict, Effects). A claim fails if any finding fails, and holds if all hold."""
-        effects = [finding.judge(rows) for finding in self.findings]
-        return next((verdict for verdict in (FAILS, UNDECIDED) if any(effect.verdict == verdict for effect in effects)), HOLDS), effects
+    def judge(self, runs):
+        """Returns (Finding, Effect) pairs."""
+        return [(finding, finding.judge(runs)) for finding in self.findings]
 
-    def block(self, rows):
-        """Returns the verdicts as lines of at most 80 columns."""
-        verdict, effects = self.judge(rows)
-        lines = layout.hanging(f"{verdict:<10} ", f"{self.name}: {self.sentence} ({self.source})")
-        for finding, effect in zip(self.findings, effects):
-            lines += layout.hanging(f"  {effect.verdict:<10} ", finding.sentence) + layout.hanging(" " * 13, finding.text(effect))
+    def _notes(self, runs):
         configs = [case.config for case in self.cases.values() if "eval-workers" in case.config]
-        for note in result_table.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs):
-            lines += layout.hanging("  - ", note)
-        return lines
+        notes = result_table.sampling_notes((int(config["eval-workers"]), int(config["workers"])) for config in configs)
+        if diverged := sum(runs[text].diverged for text in self.cases if text in runs):
+            notes.append(f"{diverged} of {len(self.cases)} runs diverged, and count as guessing")
+        if missing := len(self.cases.keys() - runs.keys()):
+            notes.append(f"{missing} of {len(self.cases)} runs are missing: run `make {'campaign' if self.in_campaign else 'claims'}`")
+        return notes
+
+    def as_text(self, runs):
+        """Returns the verdicts as lines of at most 80 columns."""
+        lines = layout.hanging("", f"{self.path.stem} ({self.source}): {self.sentence}")
+        for finding, effect in self.judge(runs):
+            for head, text in ((effect.verdict, finding.sentence), ("", finding.scope(effect)), ("", finding.text(effect))):
+                lines += layout.hanging(f"  {head:<10} ", text)
+        return lines + [line for note in self._notes(runs) for line in layout.hanging("  - ", note)]
+
+    def as_markdown(self, runs):
+        """Returns the claim and a table of its verdicts."""
+        rows = [[finding.sentence, f"**{effect.verdict}**", finding.scope(effect), finding.text(effect)]
+                for finding, effect in self.judge(runs)]
+        table = layout.Block("", ["finding", "verdict", "on", "mean (95 % interval)"], rows, 4, self._notes(runs))
+        return f"**{self.source}** (`{self.path.stem}`). Claim: {self.sentence}\n\n{layout.as_markdown(table)}"
+
+
+def tally(found, runs):
+    """Counts the verdicts of a list of Claims, as in "Findings: 3 SEEN, 2 UNDECIDED (1 with seeds missing), 1 NOT SEEN."."""
+    pairs = [pair for claim in found for pair in claim.judge(runs)]
+    counts = {verdict: f"{sum(effect.verdict == verdict for _, effect in pairs)} {verdict}" for verdict in VERDICTS}
+    if waiting := sum(effect.seeds < len(finding.seeds) for finding, effect in pairs):
+        counts[UNDECIDED] += f" ({waiting} with seeds missing)"
+    return f"Findings: {', '.join(counts.values())}."
 
 
 def files(folder):

@@ -1,23 +1,18 @@
 """Draws one row per finding: the effect with its 95 % interval, and the claimed range shaded."""
 
-import textwrap
-
 from analysis import claims
 from analysis.figure_style import QUIET, STYLE, log_ticks, plt
 
-COLOURS = {claims.HOLDS: "#00764f", claims.FAILS: "#b3261e", claims.UNDECIDED: "#8a6100"}
-ROW = 0.36  # inches
+COLOURS = {claims.SEEN: "#00764f", claims.NOT_SEEN: "#b3261e", claims.UNDECIDED: "#8a6100"}
+ROW = 0.4  # inches
 
 
-def draw(found, rows, path):
-    """Writes an SVG for a list of claims.Claim, with one panel per unit. Findings with missing runs are omitted."""
+def draw(found, runs, path):
+    """Writes the figure for a list of claims.Claim, with one panel per unit. A hollow mark means that seeds are missing."""
     panels = {}
     for claim in found:
-        for finding, effect in zip(claim.findings, claim.judge(rows)[1]):
-            if all(case in rows for case in finding.numbers_needed()):
-                panels.setdefault(finding.unit, []).append((finding, effect))
-    if not panels:
-        return
+        for finding, effect in claim.judge(runs):
+            panels.setdefault(finding.unit, []).append((finding, effect))
     with plt.rc_context(STYLE):
         heights = [len(panel) + 1.6 for panel in panels.values()]
         figure = plt.figure(figsize=(4.4, ROW * sum(heights)))
@@ -26,6 +21,7 @@ def draw(found, rows, path):
             axis = figure.add_axes([0, top - len(panel) / sum(heights), 1, len(panel) / sum(heights)],
                                    xlabel=f"{unit} (shaded: claimed range)")
             _draw_panel(axis, panel)
+        figure.axes[0].set_title("Seen in our small runs? Mean and 95 % interval", loc="left")
         figure.savefig(path, bbox_inches="tight", metadata={"Date": None})
         plt.close(figure)
 
@@ -45,10 +41,12 @@ def _draw_panel(axis, panel):
         claimed = (finding.margin, limits[1]) if finding.is_above else (limits[0], finding.margin)
         axis.fill_betweenx([place - 0.38, place + 0.38], *claimed, color=QUIET, alpha=0.2, linewidth=0)
         axis.plot([effect.low, effect.high], [place, place], color=colour, linewidth=2.4, solid_capstyle="butt")
-        axis.plot([effect.middle], [place], color=colour, marker="o", markersize=5.5)
-        for x, text, more in ((-0.02, "\n".join(textwrap.wrap(finding.sentence, 66)), {"ha": "right"}),
-                              (0.02, effect.reason, {"color": colour}),
-                              (1.02, effect.verdict, {"color": colour, "weight": "bold"})):
-            axis.annotate(text, (x, place), xycoords=("axes fraction", "data"), va="center", fontsize=9, **more)
+        axis.plot([effect.middle], [place], color=colour, marker="o", markersize=5.5,
+                  markerfacecolor=colour if effect.seeds == len(finding.seeds) else "white")
+        for x, y, text, more in ((-0.02, -0.18, finding.sentence, {"ha": "right"}),
+                                 (-0.02, 0.2, finding.scope(effect), {"ha": "right", "color": QUIET, "fontsize": 8}),
+                                 (0.02, 0, effect.reason, {"color": colour}),
+                                 (1.02, 0, effect.verdict, {"color": colour, "weight": "bold"})):
+            axis.annotate(text, (x, place + y), xycoords=("axes fraction", "data"), va="center", **{"fontsize": 9, **more})
     if is_ratio:
         log_ticks(axis.xaxis)

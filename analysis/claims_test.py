@@ -3,6 +3,7 @@
 import itertools
 import math
 import unittest
+from unittest import mock
 
 import numpy as np
 
@@ -25,8 +26,8 @@ def cases(**axes):
 
 
 def rows(numbers, name="accuracy", **more):
-    """Rows of the cases `NAME/seed=N`, from {NAME: a number for each seed}."""
-    return {text: claims.Row(text, "b", "PASSED", 1.0, {name: value, **more}) for start, values in numbers.items()
+    """The metrics of the cases `NAME/seed=N`, from {NAME: a number for each seed}."""
+    return {text: {name: value, **more} for start, values in numbers.items()
             for seed, value in zip(SEEDS, values) if (text := f"{start}/seed={seed}")}
 
 
@@ -55,24 +56,25 @@ class FindingTest(unittest.TestCase):
     def judge(self, a, b, c=(0,) * 5, name="accuracy", total=None, **more):
         finding = self.finding(**more)
         given = rows({"algorithm=a": a, "algorithm=b": b, "algorithm=c": c}, name, **({} if total is None else {"payload": total}))
-        return finding, finding.judge(given)
+        with mock.patch.object(claims, "number_of", dict.get):
+            return finding, finding.judge(given)
 
-    def test_holds_fails_undecided(self):
+    def test_the_three_verdicts(self):
         b = (70, 60, 50, 40, 30)  # pairing cancels the effect of the seed
-        for add, verdict in [((3, 3.5, 4, 3.5, 3), "HOLDS"), ((1, 0.5, 0, 0.5, 1), "FAILS"), ((-3, -3.5, -4, -3.5, -3), "FAILS"),
+        for add, verdict in [((3, 3.5, 4, 3.5, 3), "SEEN"), ((1, 0.5, 0, 0.5, 1), "NOT SEEN"), ((-3, -3.5, -4, -3.5, -3), "NOT SEEN"),
                              ((1, 2, 3, 4, 5), "UNDECIDED")]:
             a = [x + y for x, y in zip(b, add)]
             self.assertEqual(self.judge(a, b)[1].verdict, verdict)
-            opposite = {"HOLDS": "FAILS", "FAILS": "HOLDS"}.get(verdict, verdict)
+            opposite = {"SEEN": "NOT SEEN", "NOT SEEN": "SEEN"}.get(verdict, verdict)
             self.assertEqual(self.judge(a, b, above=None, below=2)[1].verdict, opposite)
         finding, effect = self.judge([x + 3 for x in b], b)
-        self.assertEqual(finding.text(effect), "accuracy in %: 53.0 - 50.0 = 3.0 (3.0 to 3.0), claimed above 2")
+        self.assertEqual(finding.text(effect), "accuracy in %: 53.00 - 50.00 = 3.00 (3.00 to 3.00), claimed above 2")
 
     def test_a_difference_of_differences(self):
         finding, effect = self.judge((80,) * 5, (70,) * 5, (60, 61, 62, 61, 60), of=[{"algorithm": "a"}, {"algorithm": "c"}],
                                      minus=[{"algorithm": "b"}, {"algorithm": "b"}])
         self.assertAlmostEqual(effect.middle, 0.8)
-        self.assertEqual(effect.verdict, "FAILS")
+        self.assertEqual(effect.verdict, "NOT SEEN")
 
     def test_ratios_use_geometric_means(self):
         finding, effect = self.judge((1e6, 4e6, 2e6, 2e6, 2e6), (4e6, 4e6, 4e6, 4e6, 16e6), name="payload", metric="payload", minus=None,
@@ -86,21 +88,27 @@ class FindingTest(unittest.TestCase):
         effect = self.judge((80,) * 5, (70, 60, 70, 60, 70), (60, 70, 60, 70, 60), minus={"algorithm": ["b", "c"]})[1]
         self.assertEqual(effect.middle, 20)
 
+    def test_the_least_favourable_rival_counts(self):
+        for c, wanted in [((75,) * 5, ("SEEN", 5)), ((60,) * 5, ("SEEN", 10)), ((79,) * 5, ("NOT SEEN", 1)),
+                          ((80, 80, 80, 80, 10), ("UNDECIDED", 14))]:
+            effect = self.judge((80,) * 5, (70,) * 5, c, minus={}, each={"algorithm": ["b", "c"]})[1]
+            self.assertEqual((effect.verdict, effect.middle), wanted)
+
     def test_missing_or_nan_values_are_undecided(self):
         effect = self.judge((80, 80, math.nan, 80, 80), (10,) * 5)[1]
         self.assertEqual((effect.verdict, effect.reason), ("UNDECIDED", "a number is NaN"))
         effect = self.judge((80,) * 4, (10,) * 5)[1]
-        self.assertEqual((effect.verdict, effect.reason), ("UNDECIDED", "1 of 10 runs are missing"))
+        self.assertEqual((effect.verdict, effect.seeds, effect.low), ("UNDECIDED", 4, 70))
 
     def test_a_target_that_is_never_reached(self):
         cheap, never = (1e6, 1.1e6, 1e6, 1.1e6, 1e6), (8e6, math.inf, 8e6, 8e6, 8e6)
         ratio = {"metric": "payload", "target": 80, "minus": None, "over": {"algorithm": "b"}, "above": None, "below": 0.5,
                  "name": "payload@80", "total": 9e6}
         finding, effect = self.judge(cheap, never, **ratio)
-        self.assertEqual(effect.verdict, "HOLDS")  # the miss counts as the cost of the whole run
+        self.assertEqual(effect.verdict, "SEEN")  # the miss counts as the cost of the whole run
         self.assertAlmostEqual(effect.means[1], (8e6**4 * 9e6) ** 0.2, delta=1)
         effect = self.judge(never, cheap, **ratio)[1]
-        self.assertEqual((effect.verdict, effect.reason), ("FAILS", "the target is not reached on 1 of 5 seeds"))
+        self.assertEqual((effect.verdict, effect.reason), ("NOT SEEN", "the target is not reached on 1 of 5 seeds"))
         self.assertEqual(self.judge(never, never, **ratio)[1].verdict, "UNDECIDED")
 
     def test_invalid_findings_are_rejected(self):
@@ -127,16 +135,3 @@ class NumbersTest(FolderTest):
         found = [self.number(name, verdict="DIVERGED") for name in ("accuracy", "payload@80", "payload")]
         self.assertEqual(found[:2], [10, math.inf])
         self.assertTrue(math.isnan(found[2]))
-
-
-class TableTest(FolderTest):
-    def test_rows_round_trip_and_later_ones_override(self):
-        path = self.folder / "claims.csv"
-        self.assertEqual(claims.read_rows(path), {})
-        for build, numbers in (("b", {"accuracy": 85.123456, "payload": 1e9}), ("b", {"payload@80": math.inf}),
-                               ("c", {"accuracy": math.nan})):
-            claims.append_row(path, claims.Row("train:x,y/seed1", build, "PASSED", 2.5, numbers))
-            if "payload@80" in numbers:
-                self.assertEqual(claims.read_rows(path)["train:x,y/seed1"].numbers,
-                                 {"accuracy": 85.123456, "payload": 1e9, "payload@80": math.inf})
-        self.assertEqual(list(claims.read_rows(path)["train:x,y/seed1"].numbers), ["accuracy"])

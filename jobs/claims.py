@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parent.parent
 if not __package__:  # started by path
     runpy.run_path(str(ROOT / "jobs/bootstrap.py"))
 
-from analysis import claims, claims_figure, sweep_cases, sweep_file
+from analysis import campaign_lines, claims, sweep_cases, sweep_file
 from jobs import launch, sweep, tune
 
 DEFAULT_SECONDS = 11  # assumed core-seconds per run while claims.csv is empty
@@ -58,8 +58,8 @@ def init_process(folder, again):
     runner.stop = runner.stop or stopped  # a signal may have arrived since the fork
 
 
-def run_case(case, names):
-    """Returns (claims.Row or None, error message or an empty string)."""
+def run_case(case):
+    """Returns (a line for claims.csv or None, error message or an empty string)."""
     found, seconds = sweep_cases.find_case(runner.folder, case), None
     if runner.is_due(found) and not runner.stop:
         before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
@@ -67,9 +67,7 @@ def run_case(case, names):
         seconds = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - before
     if not found.finished:
         return None, "" if runner.stop else f"{found.state}: {case.text}\n  {sweep.relative(found.reason)}"
-    numbers = {name: claims.number_of(found.run, name) for name in names}
-    return claims.Row(case.text, found.run.environment["build"], found.run.verdict, seconds or found.run.rows["seconds_total"][-1],
-                      numbers), ""
+    return campaign_lines.line_of(found.run, seconds), ""
 
 
 def choose_rate(file, owner, choice):
@@ -116,31 +114,49 @@ class Pool:
         self.display.change("")
 
 
-def estimate(case, rows):
+def estimate(case, lines):
     """Estimates the core-seconds of a case from the most similar recorded one."""
     parts = set(case.split("/"))
-    return max(rows.values(), key=lambda row: len(parts & set(row.case.split("/")))).seconds if rows else DEFAULT_SECONDS
+    return float(lines[max(lines, key=lambda other: len(parts & set(other.split("/"))))]["core_seconds"]) if lines else DEFAULT_SECONDS
 
 
-def read_claim(path, train, overrides, guess=False):
-    return claims.Claim(path, sweep_file.load(path), sweep_file.read(path, train, overrides, guess).cases)
+def read_lines(table):
+    """Returns {case string: its latest line}."""
+    return {line["case"]: line for line in campaign_lines.read(table)}
 
 
-def missing_runs(found, rows, again):
-    """Returns {case string: (sweep_file.Case, required metrics)} for the runs that claims.csv lacks."""
-    missing = {}
-    for claim in found:
-        for text, names in claim.numbers_needed().items():
-            case, row = claim.cases[text], rows.get(text)
-            if row is None or not names <= set(row.numbers) or (again and row.build != case.build_hash):
-                missing.setdefault(text, (case, set()))[1].update(names)
-    return missing
+def missing_runs(found, lines, again):
+    """Returns {case string: sweep_file.Case} for the runs that claims.csv lacks. With `again`, these include the outdated ones."""
+    return {text: case for claim in found if not claim.in_campaign for text, case in claim.cases.items()
+            if text not in lines or (again and lines[text]["build"] != case.build_hash)}
+
+
+def run_missing(missing, paths, table, options, train):
+    """Tunes the claim files in `paths`, then adds their missing runs to the CSV `table`. Returns the exit code."""
+    files, lines, display = [sweep_file.SweepFile(path, train, options.set) for path in paths], read_lines(table), sweep.Display()
+    searches, left = [file.untuned() for file in files], sum(estimate(text, lines) for text in missing)
+    search = RUNS_PER_SEARCH * left / len(missing)
+    left += search * sum(map(len, searches))
+    display.keep(f"{len(missing)} runs and {sum(map(len, searches))} learning-rate searches to go: "
+                 f"about {sweep.duration(left / launch.cores())} on {launch.cores()} cores")
+    work = Pool(options.results.resolve() / "runs/claims", options.again, display, left)
+    for file, owners in zip(files, searches):  # one file at a time, since they share runs
+        list(work.results(choose_rate, [(search, f"{file.path.stem}: {owner}", file, owner, choice) for owner, choice in owners.items()]))
+    if not stopped:
+        tuned = [claims.Claim(file.path, train, options.set) for file in files if not file.untuned()]
+        tasks = [(estimate(text, lines), text, case) for text, case in missing_runs(tuned, lines, options.again).items()]
+        work.left = sum(task[0] for task in tasks)  # the tuned rates determine which runs are really missing
+        for line in work.results(run_case, tasks):
+            campaign_lines.append(table, line)
+    work.processes.shutdown()
+    return display.interrupted(stopped) if stopped else int(bool(work.failures))
 
 
 def main():
     parser = argparse.ArgumentParser(prog="claims", description="Test the findings of the papers.")
     parser.add_argument("names", nargs="*", help="names of claim files [all]")
     parser.add_argument("--again", action="store_true", help="rerun outdated cases")
+    parser.add_argument("--markdown", action="store_true", help="print the verdicts as Markdown, and run nothing")
     parser.add_argument("--files", default=ROOT / "jobs/claims", help="folder of claim files [jobs/claims]")
     sweep.run_command(parser, run_claims, "results")
 
@@ -150,40 +166,29 @@ def run_claims(options, train):
     table, known = results / "summaries/claims.csv", claims.files(options.files)
     if unknown := set(options.names) - set(known):
         raise sweep_file.SweepError(f"unknown claim '{min(unknown)}'; known: {', '.join(known)}")
-    paths = [known[name] for name in options.names or known]
-    found = [read_claim(path, train, options.set, guess=True) for path in paths]
-    files = [sweep_file.SweepFile(path, train, options.set) for path in paths]
-    rows, searches = claims.read_rows(table), [file.untuned() for file in files]
-    runs = missing_runs(found, rows, options.again)
-    if runs:
-        seconds = {text: estimate(text, rows) for text in runs}
-        search = RUNS_PER_SEARCH * sum(seconds.values()) / len(seconds)
-        left = sum(seconds.values()) + search * sum(map(len, searches))
-        display.keep(f"{len(runs)} runs and {sum(map(len, searches))} learning-rate searches to go: "
-                     f"about {sweep.duration(left / launch.cores())} on {launch.cores()} cores")
-        work = Pool(results / "runs/claims", options.again, display, left)
-        for file, missing in zip(files, searches):  # one file at a time, since they share runs
-            list(work.results(choose_rate,
-                              [(search, f"{Path(file.path).stem}: {owner}", file, owner, choice) for owner, choice in missing.items()]))
-        if not stopped:
-            found = [read_claim(path, train, options.set) for path, file in zip(paths, files) if not file.untuned()]
-            runs = missing_runs(found, rows, options.again)
-            tasks = [(seconds.get(text) or estimate(text, rows), text, case, names) for text, (case, names) in runs.items()]
-            work.left = sum(task[0] for task in tasks)  # the tuned rates determine which runs are really missing
-            for row in work.results(run_case, tasks):
-                claims.append_row(table, row)
-        work.processes.shutdown()
+    found = sorted((claims.Claim(known[name], train, options.set) for name in options.names or known), key=lambda claim: claim.source)
+    code, lines = 0, read_lines(table)
+    if not options.markdown and (missing := missing_runs(found, lines, options.again)):
+        code = run_missing(missing, [claim.path for claim in found if not claim.in_campaign], table, options, train)
         if stopped:
-            return display.interrupted(stopped)
-        rows = claims.read_rows(table)
+            return code
+        found, lines = [claims.Claim(claim.path, train, options.set) for claim in found], read_lines(table)
+    runs = {text: campaign_lines.run_of(line, table) for text, line in lines.items()}
+    if any(claim.in_campaign for claim in found):
+        runs |= {name: case.run for name, case in campaign_lines.cases(results / "campaign/runs.csv", train).items()}
+    if options.markdown:
+        print(claims.tally(found, runs), *(claim.as_markdown(runs) for claim in found), sep="\n\n")
+        return 0
     for claim in found:
-        display.keep("", *claim.block(rows))
+        display.keep("", *claim.as_text(runs))
+    display.keep("", claims.tally(found, runs), "These verdicts describe our small runs, not the experiments of the papers.")
+    if outdated := missing_runs(found, lines, again=True).keys() & lines.keys():
+        display.keep(f"{len(outdated)} runs were produced by different sources; rerun with AGAIN=all")
     if not options.names:
-        claims_figure.draw(found, rows, results / "summaries/claims.svg")
-    if others := {text for claim in found
-                  for text in claim.numbers_needed() if text in rows and rows[text].build != claim.cases[text].build_hash}:
-        display.keep("", f"{len(others)} runs were produced by different sources; rerun with AGAIN=all")
-    return 1 if runs and work.failures else 0
+        from analysis import claims_figure  # Matplotlib is slow to load
+
+        claims_figure.draw(found, runs, table.with_suffix(".svg"))
+    return code
 
 
 if __name__ == "__main__":

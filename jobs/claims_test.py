@@ -1,10 +1,13 @@
 """Tests `make claims` against the fake driver of sweep_test.py: shared runs, resuming from the CSV, failures and verdicts."""
 
+import itertools
 import signal
 import sys
 
-from analysis import claims
+from analysis import campaign_lines
+from analysis.example_results import write_example
 from analysis.fixture import capture
+from analysis.results_file import read_run
 from jobs.sweep_test import JOBS, FakeDriver
 
 HEAD = 'name = "{}"\nreason = "Skew {} costs accuracy."\nsource = "a paper"\n'
@@ -35,28 +38,40 @@ class ClaimsTest(FakeDriver):
         self.write_claim("untrue", "label", 6)
         code, output = self.claims()
         self.assertEqual(code, 0, output)
-        self.assertRegex(output, "(?m)^HOLDS      true: Skew label costs accuracy. \\(a paper\\)$")
-        self.assertRegex(output, "(?m)^FAILS      untrue: ")
-        self.assertIn("accuracy in %: 85.0 - 80.0 = 5.0 (5.0 to 5.0), claimed above 4", output)
+        self.assertRegex(output, r"\ntrue \(a paper\): Skew label costs accuracy.\n  SEEN +five points\n +16 workers, 3 epochs, 5 seeds\n")
+        self.assertRegex(output, r"\nuntrue .*\n  NOT SEEN ")
+        self.assertIn("accuracy in %: 85.00 - 80.00 = 5.00 (5.00 to 5.00), claimed above 4", output)
         self.assertEqual(sorted(self.starts()), ["iid"] * 5 + ["label"] * 5, "unused cases do not run; shared cases run once")
         self.assertTrue(self.table.with_suffix(".svg").exists())
         for path in (self.root / "results/runs/claims").iterdir():
             path.unlink()
         self.table.write_text("".join(self.table.read_text().splitlines(keepends=True)[:-1]))
+        self.assertIn("| five points | **UNDECIDED** | 16 workers, 3 epochs, only 4 of 5 seeds |", self.claims("--markdown")[1])
         code, output = self.claims("untrue")
         self.assertEqual((code, len(self.starts())), (0, 11), output)
         self.assertRegex(output, "^1 runs and 0 learning-rate searches to go: about 0 s on")
-        self.assertNotIn("HOLDS", output)
+        self.assertIn("Findings: 0 SEEN, 0 UNDECIDED, 1 NOT SEEN.", output)
+
+    def test_cases_of_the_campaign_are_read_and_never_run(self):
+        self.write(GRID.format("label") + "workers = [8, 16]\n")
+        self.write_claim("shared", "label", 4, body='[campaign]\nsweep = "../sweep.toml"\nworkers = 16\n')
+        for seed, (skew, lr, accuracy) in itertools.product("123", (("label", "0.05", 0.9), ("iid", "0.1", 0.8))):
+            path = write_example(self.root, {"workers": "16", "skew": skew, "lr": lr, "seed": seed}, accuracy=[[0.1] * 2, [accuracy] * 2])
+            campaign_lines.append(self.root / "results/campaign/runs.csv", campaign_lines.line_of(read_run(path)))
+        code, output = self.claims("shared")
+        self.assertEqual((code, self.starts()), (0, []), output)
+        self.assertRegex(output, r"(?s)UNDECIDED .*only 3 of 5 seeds.* = 10.00 .*4 of 10 runs are missing: run `make campaign`")
+        self.assertIn("1 UNDECIDED (1 with seeds missing)", output)
 
     def test_failures_and_interruptions_keep_the_other_runs(self):
         self.write_claim("bad", "fail", 4)
         code, output = self.claims()
         self.assertEqual(code, 1)
         self.assertIn("the data ran away", output)
-        self.assertRegex(output, r"(?m)^UNDECIDED +bad: [^$]*5 of 10 runs are missing")
+        self.assertRegex(output, r"(?s)UNDECIDED .*only 0 of 5 seeds.*5 of 10 runs are missing")
         self.write_claim("bad", "hang", 4)
         self.interrupt(self.command(), signal.SIGTERM)
-        self.assertEqual(len(claims.read_rows(self.table)), 5)
+        self.assertEqual(len(campaign_lines.read(self.table)), 5)
 
     def test_rates_are_chosen_first(self):
         (self.folder / "tuned.toml").write_text(HEAD.format("tuned", "no")
@@ -65,7 +80,7 @@ class ClaimsTest(FakeDriver):
         code, output = self.claims()
         self.assertEqual(code, 0, output)
         self.assertIn("5 runs and 1 learning-rate searches to go: about ", output)
-        self.assertIn("accuracy in %: 85.0 (85.0 to 85.0), claimed above 84", output)
+        self.assertIn("accuracy in %: 85.00 (85.00 to 85.00), claimed above 84", output)
 
     def test_an_unknown_claim_is_rejected(self):
         self.write_claim("true", "label", 4)
