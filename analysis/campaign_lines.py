@@ -207,12 +207,12 @@ def run_of(line, path=PATH):
     return run
 
 
-def cases(path=PATH, train=None):
-    """Returns {name: result_table.Case} with the first line of each case. A line states its revision, so it is never OUTDATED.
+def cases(path=PATH, train=None, latest=False):
+    """Returns {name: result_table.Case} with the first or `latest` line of each case. A line states its revision: it is never OUTDATED.
 
     If the driver `train` is built, the cases get its names, which may have changed since their lines were written.
     """
-    found, runs = {}, [copy.copy(run) for _, run in _lines_and_runs(path)]
+    found, runs = {}, [copy.copy(run) for _, run in _lines_and_runs(path)[::-1 if latest else 1]]
     names = present_names(train, [run.config for run in runs]) if runs and train and Path(train).exists() else []
     for run, name in itertools.zip_longest(runs, names):
         run.case = name if isinstance(name, str) else run.case

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import numpy as np
 
-from analysis import layout, result_table, sweep_file
+from analysis import campaign_lines, layout, result_table, sweep_file
 from analysis.published import ACCURACIES
 
 VERDICTS = SEEN, UNDECIDED, NOT_SEEN = "SEEN", "UNDECIDED", "NOT SEEN"
@@ -22,6 +22,7 @@ METRICS = {  # metric: (label, function that returns one value per evaluation of
     "virtual_seconds": ("virtual seconds", lambda run: run.seconds("virtual")),
     "steps": ("steps", lambda run: run.rows["step"]),
 }
+CSV = "summaries/claims.csv"  # below the results folder
 FEWEST_SEEDS = 5
 # 97.5 % quantiles of Student's t distribution, starting at 1 degree of freedom.
 QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
@@ -182,12 +183,12 @@ def _three_digits(value):
 
 
 class Claim:
-    """A claim file and the cases that its findings compare, as the driver `train` names them. Raises sweep_file.SweepError.
+    """A claim file and the cases that its findings compare. Raises sweep_file.SweepError.
 
-    A case whose learning rate is not tuned yet has a placeholder. `in_campaign` says that the campaign tunes and runs the cases.
+    `cases_of(path)` lists the sweep_file.Cases of a sweep file. `in_campaign` says that the campaign tunes and runs them.
     """
 
-    def __init__(self, path, train, overrides=()):
+    def __init__(self, path, cases_of):
         table = sweep_file.read_toml(path)
         if not all(table.get(key) for key in ("reason", "source", "finding")):
             raise sweep_file.SweepError(f"{path} needs 'reason', 'source' and at least one [[finding]]")
@@ -195,7 +196,7 @@ class Claim:
         shared = table.get("campaign", {"sweep": path.name})
         if not isinstance(shared, dict) or not isinstance(sweep := shared.pop("sweep", None), str):
             raise sweep_file.SweepError(f"{path}: [campaign] needs 'sweep', the path of a sweep file")
-        cases = _matching(shared, sweep_file.read(path.parent / sweep, train, overrides, guess=True).cases)
+        cases = _matching(shared, cases_of(path.parent / sweep))
         self.findings = [Finding(found, cases, f"{path} [[finding]] number {number}") for number, found in enumerate(table["finding"], 1)]
         self.cases = {text: case for finding in self.findings for text, case in finding.cases.items()}
 
@@ -237,6 +238,19 @@ def tally(found, runs):
     return f"Findings: {', '.join(counts.values())}."
 
 
-def files(folder):
-    """Returns {name: path} for the claim files in a folder, without their rates files."""
-    return {path.stem: path for path in sorted(Path(folder).glob("*.toml")) if not path.name.endswith(".rates.toml")}
+def files(folder, names):
+    """Returns the paths of the named claim files in a folder, or of all if `names` is empty. Raises sweep_file.SweepError."""
+    known = {path.stem: path for path in sorted(Path(folder).glob("*.toml")) if not path.name.endswith(".rates.toml")}
+    if unknown := set(names) - set(known):
+        raise sweep_file.SweepError(f"unknown claim '{min(unknown)}'; known: {', '.join(known)}")
+    return [known[name] for name in names or known]
+
+
+def load(paths, cases_of):
+    """Returns a Claim for each path, grouped by paper."""
+    return sorted((Claim(path, cases_of) for path in paths), key=lambda claim: claim.source)
+
+
+def recorded(results, train=None):
+    """Returns campaign_lines.cases() of the campaign and of claims.csv, in which a rerun replaces the earlier line."""
+    return campaign_lines.cases(results / "campaign/runs.csv", train) | campaign_lines.cases(results / CSV, latest=True)

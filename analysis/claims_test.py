@@ -7,7 +7,7 @@ from unittest import mock
 
 import numpy as np
 
-from analysis import claims, sweep_file
+from analysis import campaign_lines, claims, claims_page, sweep_file
 from analysis.example_results import write_example
 from analysis.fixture import FolderTest
 from analysis.results_file import read_run
@@ -135,3 +135,22 @@ class NumbersTest(FolderTest):
         found = [self.number(name, verdict="DIVERGED") for name in ("accuracy", "payload@80", "payload")]
         self.assertEqual(found[:2], [10, math.inf])
         self.assertTrue(math.isnan(found[2]))
+
+
+class PageTest(FolderTest):
+    def add(self, seed, accuracy, **options):
+        path = write_example(self.folder, {"workers": "2", "seed": str(seed), **options}, accuracy=[[0.1, 0.1], [accuracy] * 2])
+        campaign_lines.append(self.folder / claims.CSV, campaign_lines.line_of(read_run(path)))
+
+    def test_the_latest_line_of_each_stated_case_counts(self):
+        path = self.folder / "claim.toml"
+        path.write_text('name = "claim"\nreason = "It learns."\nsource = "a paper"\n[[grid]]\ndataset = "fashion_mnist"\nworkers = 2\n'
+                        'algorithm = "d_psgd"\ntopology = "ring"\nseed = [1, 2, 3, 4, 5]\n'
+                        '[[finding]]\nsentence = "good"\nmetric = "accuracy"\nof = {}\nabove = 80\n')
+        for seed, accuracy in ((1, 0.2), (1, 0.9), (2, 0.9), (3, 0.9), (4, 0.9)):
+            self.add(seed, accuracy)
+        self.add(5, 0.2, lr="0.4")  # another case
+        self.assertRegex(claims_page.page([path], self.folder), r"good \| \*\*UNDECIDED.* only 4 of 5 seeds")
+        self.add(5, 0.9)
+        self.assertIn("| good | **SEEN** | fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds | accuracy in %: 90.00 (90.00 to 90.00)",
+                      claims_page.page([path], self.folder))

@@ -37,7 +37,7 @@ def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
         names = [case.name for case in sweep.cases if case.name in found]
     except sweep_file.SweepError as error:  # campaign lines need no driver, no dataset and no tuned rates
         stated = sweep_file.stated_cases(path)
-        names = [name for name, case in found.items() if any(_states_case(options, case) for options in stated)]
+        names = [name for name, case in found.items() if any(states_case(options, case) for options in stated)]
         if Path(train).exists() and not names:
             raise
         sweep, reason = load_folder(folder), error if Path(train).exists() else f"{train} is not built"
@@ -48,7 +48,7 @@ def load_sweep(path, runs=RUNS, train=TRAIN, lines=campaign_lines.PATH):
     return sweep
 
 
-def _states_case(options, case):
+def states_case(options, case):
     """Returns whether a sweep's options name this case. Only the driver knows the defaults, so the sweep must state the main options."""
     needed = {"dataset", "algorithm", "topology", "workers", *re.findall(r"/([a-z-]+)=", case.case)}
     return needed <= options.keys() and all(result_table.same(case.options.get(key), str(value)) for key, value in options.items())

@@ -5,6 +5,7 @@ Runs and searches use one rank each and run in parallel on all cores, since no f
 """
 
 import argparse
+import functools
 import multiprocessing
 import os
 import resource
@@ -125,6 +126,11 @@ def read_lines(table):
     return {line["case"]: line for line in campaign_lines.read(table)}
 
 
+def read_claims(paths, train, overrides):
+    """Returns the claims.Claims. A case whose learning rate is not tuned yet has a placeholder."""
+    return claims.load(paths, functools.lru_cache(lambda path: sweep_file.read(path, train, overrides, guess=True).cases))
+
+
 def missing_runs(found, lines, again):
     """Returns {case string: sweep_file.Case} for the runs that claims.csv lacks. With `again`, these include the outdated ones."""
     return {text: case for claim in found if not claim.in_campaign for text, case in claim.cases.items()
@@ -143,7 +149,7 @@ def run_missing(missing, paths, table, options, train):
     for file, owners in zip(files, searches):  # one file at a time, since they share runs
         list(work.results(choose_rate, [(search, f"{file.path.stem}: {owner}", file, owner, choice) for owner, choice in owners.items()]))
     if not stopped:
-        tuned = [claims.Claim(file.path, train, options.set) for file in files if not file.untuned()]
+        tuned = read_claims([file.path for file in files if not file.untuned()], train, options.set)
         tasks = [(estimate(text, lines), text, case) for text, case in missing_runs(tuned, lines, options.again).items()]
         work.left = sum(task[0] for task in tasks)  # the tuned rates determine which runs are really missing
         for line in work.results(run_case, tasks):
@@ -156,29 +162,20 @@ def main():
     parser = argparse.ArgumentParser(prog="claims", description="Test the findings of the papers.")
     parser.add_argument("names", nargs="*", help="names of claim files [all]")
     parser.add_argument("--again", action="store_true", help="rerun outdated cases")
-    parser.add_argument("--markdown", action="store_true", help="print the verdicts as Markdown, and run nothing")
     parser.add_argument("--files", default=ROOT / "jobs/claims", help="folder of claim files [jobs/claims]")
     sweep.run_command(parser, run_claims, "results")
 
 
 def run_claims(options, train):
     results, display = options.results.resolve(), sweep.Display()
-    table, known = results / "summaries/claims.csv", claims.files(options.files)
-    if unknown := set(options.names) - set(known):
-        raise sweep_file.SweepError(f"unknown claim '{min(unknown)}'; known: {', '.join(known)}")
-    found = sorted((claims.Claim(known[name], train, options.set) for name in options.names or known), key=lambda claim: claim.source)
-    code, lines = 0, read_lines(table)
-    if not options.markdown and (missing := missing_runs(found, lines, options.again)):
+    table, paths = results / claims.CSV, claims.files(options.files, options.names)
+    code, found, lines = 0, read_claims(paths, train, options.set), read_lines(table)
+    if missing := missing_runs(found, lines, options.again):
         code = run_missing(missing, [claim.path for claim in found if not claim.in_campaign], table, options, train)
         if stopped:
             return code
-        found, lines = [claims.Claim(claim.path, train, options.set) for claim in found], read_lines(table)
-    runs = {text: campaign_lines.run_of(line, table) for text, line in lines.items()}
-    if any(claim.in_campaign for claim in found):
-        runs |= {name: case.run for name, case in campaign_lines.cases(results / "campaign/runs.csv", train).items()}
-    if options.markdown:
-        print(claims.tally(found, runs), *(claim.as_markdown(runs) for claim in found), sep="\n\n")
-        return 0
+        found, lines = read_claims(paths, train, options.set), read_lines(table)
+    runs = {name: case.run for name, case in claims.recorded(results, train).items()}
     for claim in found:
         display.keep("", *claim.as_text(runs))
     display.keep("", claims.tally(found, runs), "These verdicts describe our small runs, not the experiments of the papers.")

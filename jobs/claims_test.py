@@ -46,7 +46,6 @@ class ClaimsTest(FakeDriver):
         for path in (self.root / "results/runs/claims").iterdir():
             path.unlink()
         self.table.write_text("".join(self.table.read_text().splitlines(keepends=True)[:-1]))
-        self.assertIn("| five points | **UNDECIDED** | 16 workers, 3 epochs, only 4 of 5 seeds |", self.claims("--markdown")[1])
         code, output = self.claims("untrue")
         self.assertEqual((code, len(self.starts())), (0, 11), output)
         self.assertRegex(output, "^1 runs and 0 learning-rate searches to go: about 0 s on")
