@@ -185,14 +185,21 @@ compare: venv ## the same for RUNS="a.h5 b.h5 folder", into OUT=DIR
 	$(present_driver)
 	$(PYTHON) -m analysis.report --runs $(RUNS) $(if $(OUT),--out $(call quote,$(OUT))) $(how)
 
-.PHONY: tables
+.PHONY: scoreboard tables rerun
+scoreboard: venv ## published results that agree, are off or are undecided
+	$(PYTHON) -m analysis.scoreboard
+
 tables: venv ## list the published tables and what each costs
 	$(PYTHON) -m analysis.papers
 
-table: venv ## published values of TABLE=NAME next to ours
+table: venv ## published values of TABLE=NAME and ours; CELL=ROW/COLUMN
 	$(if $(TABLE),,$(error make table needs TABLE=NAME, a file of analysis/tables/))
 	$(present_driver)
-	$(PYTHON) -m analysis.table --table $(TABLE)
+	$(PYTHON) -m analysis.table --table $(TABLE) $(if $(CELL),--cell $(call quote,$(CELL)))
+
+rerun: driver ## run LINE=N of the campaign's CSV again, and compare
+	$(if $(LINE),,$(error make rerun needs LINE=N, which make table TABLE=NAME CELL=ROW/COLUMN prints))
+	$(PYTHON) -m jobs.rerun $(call quote,$(LINE)) --build $(BUILD) $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
 
 .PHONY: compare-comm
 compare-comm: venv ## compare comm_bench results: A=FILE.h5 B=FILE.h5

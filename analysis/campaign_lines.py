@@ -165,6 +165,7 @@ class LineRun(results_file.Run):
     """A Run with only the mean, worst and best worker instead of per-worker values. Values that a line omits are NaN."""
 
     extremes = None  # [E, 2]: the accuracies of the worst and the best worker
+    line = None  # its number in the file, set by cases()
 
     def accuracy_of_workers(self, metric="mean"):
         return super().accuracy_of_workers(metric) if metric == "top5" else 100 * self.extremes
@@ -213,6 +214,8 @@ def cases(path=PATH, train=None, latest=False):
     If the driver `train` is built, the cases get its names, which may have changed since their lines were written.
     """
     found, runs = {}, [copy.copy(run) for _, run in _lines_and_runs(path)[::-1 if latest else 1]]
+    for number, run in enumerate(runs[::-1 if latest else 1], 2):
+        run.line = number
     names = present_names(train, [run.config for run in runs]) if runs and train and Path(train).exists() else []
     for run, name in itertools.zip_longest(runs, names):
         run.case = name if isinstance(name, str) else run.case

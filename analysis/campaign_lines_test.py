@@ -29,7 +29,7 @@ class LinesTest(ExampleRuns):
     def rows(self, name):
         block = table.published_block(name, self.runs, lines=self.path)
         self.assertLessEqual(max(map(len, layout.as_text(block).splitlines())), 80)
-        return {(row[0], row[1]): row[3:] for row in block.rows}
+        return {tuple(row[:block.labels]): row[block.labels + 1:][:2] for row in block.rows}
 
     def test_the_first_line_of_a_case_gives_the_numbers_of_its_run(self):
         options = {"dataset": "file:Ann's birds.h5@12345678"}
@@ -90,8 +90,8 @@ class LinesTest(ExampleRuns):
                 run.rows["full"][-5:] = 1
                 self.add(run)
         rows = self.rows("dpa-fashion-mnist")
-        self.assertEqual(rows["DSGD", "0.01"], ["60.0 [60.0, 60.0] n=3", "OFF"])
-        self.assertEqual(rows["DSGD, averaged", "0.01"], ["84.1 [83.9, 84.3] n=3", "AGREES"])
+        self.assertEqual(rows["DSGD", "0.01"], ["60.0 ± 0.00 n=3", "OFF"])
+        self.assertEqual(rows["DSGD, averaged", "0.01"], ["84.1 ± 0.10 n=3", "UNDECIDED"])
         self.assertEqual([rows[label, "0.01"][1] for label in ("D2, lazy weights", "tracking")], ["unpublished", "NOT RUN"])
         view = result_table.Grid(sweep_cases.load_sweep(sweep, self.runs, self.runs / "no driver", self.path).cases)
         self.assertEqual((result_table.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
@@ -103,7 +103,8 @@ class LinesTest(ExampleRuns):
             self.add(self.run_of([[np.nan]] * 9, {**options, "seed": seed, "lr": rate}, lowest_loss=3,
                                  loss_of_average=[3 + 6e-7] * rows + [3 + 4e-7] * (9 - rows)))
         self.assertEqual(campaign_lines.read(self.path)[0]["step"], "0 30 80")
-        self.assertEqual(self.rows("relaysum-figure2")["RelaySGD, chain", "6"], ["30.0 [30.0, 30.0] n=2", "OFF", "20.0 n=1", "UNDECIDED"])
+        rows = self.rows("relaysum-figure2")
+        self.assertEqual([rows["RelaySGD, chain", "6", rate][0] for rate in ("same", "own")], ["30.0 ± 0.00 n=2", "20.0 n=1"])
         sweep = sweep_cases.Sweep("s", self.folder, list(campaign_lines.cases(self.path).values()))
         self.assertIn("0123abc", report_html.page(sweep, result_table.Grid(sweep.cases), [], "", []))
 

@@ -13,6 +13,8 @@ TOOK = re.compile(r"^# \S+ exit 0 after ([\d.]+) s$", re.MULTILINE)
 PAPERS = {"QuasiGlobal-ICML2021": "Quasi-Global Momentum, 2021", "RelaySum-NeurIPS2021": "RelaySum, 2021",
           "Quagmire-arXiv2019": "Non-IID Data Quagmire, 2020", "Quagmire-ICML2020": "Non-IID Data Quagmire, 2020",
           "ScaDLES-BigData2022": "ScaDLES, 2022", "DPA-NeurIPS2026": "DPA, 2026", "FLBenchmark-2026": "FLBenchmark, 2026"}
+DATA = {"fashion_mnist": "Fashion-MNIST, which make installs", "file:imagenet.h5": "your own copy of ImageNet (partitions/README.md)",
+        "own": "see bench/python/examples/README.md", **{name: f"make data DATASET={name}" for name in ("cifar10", "cifar100")}}
 NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; only the abstract was available, and it has no numbers",
          "omitted: ScaDLES Tables I to III (the rates of --stream, a formula and a set-up) and Figs. 7 and 9 (buffers and bytes that "
          "follow from the rates); RelaySum's companion plot to Fig. 2, which is not in the paper",
@@ -52,6 +54,23 @@ def work(cases, costs):
         operations += (drawn + evaluated / 3) * costs["flops"].get(network, math.nan)
         seconds += (drawn + evaluated / 3) / costs["per_core"].get(network, math.nan)
     return samples, operations, seconds
+
+
+def core_seconds(cases, costs=None):
+    """Returns the time of work(), with an estimate for networks whose speed was not measured. It is NaN for quadratics."""
+    costs = costs or sweep_file.read_toml(COSTS)
+    flops, speeds = costs["flops"], costs["per_core"]
+
+    def speed(per_sample):  # small networks reach far lower FLOP rates, so take the slower of the two measured ones closest in size
+        closest = sorted(speeds.keys() & flops.keys(), key=lambda network: abs(math.log(flops[network] / per_sample)))[:2]
+        return min(flops[network] * speeds[network] for network in closest) / per_sample
+
+    return work(cases, costs | {"per_core": {network: speed(count) for network, count in flops.items()} | speeds})[2]
+
+
+def core_hours(seconds):
+    """Formats an estimate in hours with two digits, or zero as a dash."""
+    return f"{float(f'{seconds / 3600:.2g}'):,g}" if seconds else "-"
 
 
 def took(name, runs=sweep_cases.RUNS):

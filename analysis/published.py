@@ -68,6 +68,7 @@ class Table:
     replaced: set  # options that the NAME-small sweep overrides
     notes: list = field(default_factory=list)
     axis: str = "skew"  # the quantity that varies across columns
+    repeats: str = ""  # a table with nearly the same results, which the scoreboard counts instead
 
 
 def table_names():
@@ -115,7 +116,7 @@ def _read_table(name, path):
     small = SWEEPS / f"{name}-small.toml"
     replaced = set(read_sweep(small)["defaults"]) if small.is_file() else set()
     table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
-                  against, replaced, content.get("notes", []), content.get("axis", "skew"))
+                  against, replaced, content.get("notes", []), content.get("axis", "skew"), content.get("repeats", ""))
     for row in content["row"]:
         for column in content["column"]:
             if column["label"] not in row.get("columns", [column["label"]]):

@@ -1,20 +1,22 @@
-"""Compares our runs with published numbers: matches runs to cells, judges them and builds the table.
-
-AGREES: our whole 95 % interval is within the table's margin of the published value. OFF: it is entirely outside. UNDECIDED: neither.
-NOT COMPARABLE: our set-up differs, and a note lists the differences.
-"""
+"""Compares our runs with published numbers: matches runs to cells, has verdict.py judge them, and builds the table."""
 
 import math
 import re
 
 import numpy as np
 
-from analysis import campaign_lines, claims, layout, result_table
-from analysis.published import STEPS, closest
+from analysis import campaign_lines, claims, layout, papers, result_table, verdict
+from analysis.published import STEPS, SWEEPS, BadTable, closest, read_sweep
 from analysis.result_table import same, sampling_notes
+from analysis.verdict import AGREES, NO_METHOD, NOT_COMPARABLE, NOT_RUN, OFF, UNDECIDED, Outcome
 
-AGREES, OFF, UNDECIDED, NOT_COMPARABLE, NOT_RUN = "AGREES", "OFF", "UNDECIDED", "NOT COMPARABLE", "NOT RUN"
-SAME, TUNED = "ours, same rate", "ours, own rate"
+SAME, TUNED = "same", "own"  # the learning rate: the published one, or any other
+
+
+def lines_for(table, lines):
+    """Returns those of campaign_lines.cases() that may belong to a table: the ones with its dataset and model."""
+    task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
+    return {name: case for name, case in lines.items() if task.items() <= case.options.items()}
 
 
 def replaced(table, case):
@@ -74,36 +76,27 @@ def baselines(against, group, cases):
     return [next((other for other in others if rest(other) == rest(case)), None) for case in group]
 
 
-def interval(numbers, is_ratio=False):
-    """Returns (mean, low, high) like claims.interval(), on a log scale for ratios. A single value gives an unbounded interval."""
-    scaled = np.log(numbers) if is_ratio else np.asarray(numbers)
-    found = claims.interval(scaled) if len(scaled) > 1 else (float(scaled[0]), -math.inf, math.inf)
-    return tuple(map(math.exp, found)) if is_ratio else found
-
-
-def judge(published, low, high, margin):
-    """Returns the verdict on an interval. NaN gives UNDECIDED."""
-    if published - margin <= low and high <= published + margin:
-        return AGREES
-    return OFF if high < published - margin or low > published + margin else UNDECIDED
-
-
 class Comparison:
-    """A published table and the cases that match its cells."""
+    """A published table with our runs. For each cell, `matches` holds (cell, {rate: cases}) and `outcomes` (cell, {rate: Outcome})."""
 
     def __init__(self, table, cases):
         self.table, self.cases, self.differ, self.outdated = table, cases, {}, 0
         self.matches = [(cell, own_cases(table, cell, cases)) for cell in table.cells]
-        self.columns = [name for name in (SAME, TUNED) if any(name in own for _, own in self.matches)]
+        self.rates = [name for name in (SAME, TUNED) if any(name in own for _, own in self.matches)]
+        self.outcomes = [(cell, {rate: self._outcome(cell, rate, group) for rate, group in own.items()}) for cell, own in self.matches]
 
     def block(self, only_run=False):
-        """Returns one row per published cell. `only_run` omits cells without a run, and gives None if none remain."""
-        if only_run and not self.columns:
+        """Returns one row per published cell and rate. `only_run` omits cells without a run, and gives None if none remain."""
+        if only_run and not self.rates:
             return None
-        rows = [[cell.row_label, cell.column_label, published_text(cell.published),
-                 *(text for name in self.columns or ["ours"] for text in self._texts(cell, own.get(name, [])))]
-                for cell, own in self.matches if own or not only_run]
-        header = ["", self.table.axis, "published", *(text for name in self.columns or ["ours"] for text in (name, "verdict"))]
+        both = len(self.rates) > 1
+        rows = [[cell.row_label, cell.column_label, *[rate] * both, published_text(cell.published),
+                 *own.get(rate, Outcome(NOT_RUN if cell.ours else NO_METHOD)).texts()]
+                for rate in self.rates or [SAME] for cell, own in self.outcomes if rate in own or not only_run]
+        header = ["", self.table.axis, *["rate"] * both, "published", f"ours, {self.rates[0]} rate" if len(self.rates) == 1 else "ours",
+                  "verdict", "difference" + " in %" * (not any(cell.counts_points for cell in self.table.cells)), "seeds needed"]
+        while not any(row[-1] for row in rows):
+            header, rows = header[:-1], [row[:-1] for row in rows]
         shown = [case for _, own in self.matches for group in own.values() for case in group]
         notes = sampling_notes(case.run.worker_counts for case in shown if any(cell.counts_points for cell in self.table.cells))
         notes += campaign_lines.notes(shown)
@@ -112,12 +105,46 @@ class Comparison:
         if self.outdated:
             notes.append(f"OUTDATED: {self.outdated} of these results were produced by different sources")
         more = [f"full table with notes: make table TABLE={self.table.name}"] if only_run else self._notes()
-        return layout.Block(self.table.title, header, rows, 2 + (len(self.columns) > 1), notes + more)
+        return layout.Block(self.table.title, header, rows, 2 + both, notes + more)
 
-    def _texts(self, cell, group):
-        """Returns two texts: the mean with its interval and seed count, and the verdict."""
-        if not group:
-            return ["-", NOT_RUN if cell.ours else "no such method"]
+    def cell_block(self, name):
+        """Returns the seeds behind the cell ROW/COLUMN, and where each run is kept. Raises BadTable if there is no such cell."""
+        names = [f"{cell.row_label}/{cell.column_label}" for cell in self.table.cells]
+        if name not in names:
+            raise BadTable(f"{self.table.name} has no cell '{name}'; name its row and column, as in '{names[0]}'")
+        (cell, own), (_, outcomes) = self.matches[names.index(name)], self.outcomes[names.index(name)]
+        rows, notes = [], [f"published: {published_text(cell.published)}"]
+        notes += [f"{key}: {cell.published[key].replace('|', ' ')}" for key in ("hyperparams", "source") if cell.published.get(key)]
+        for rate in filter(own.get, self.rates):
+            for seed, case in sorted({int(case.options["seed"]): case for case in own[rate]}.items()):
+                where = f"make rerun LINE={case.run.line}" if isinstance(case.run, campaign_lines.LineRun) else case.run.path.name
+                rows.append([rate, seed, case.options["lr"], f"{outcomes[rate].values.get(seed, math.nan):.5g}", where])
+            notes.append(f"ours, {rate} rate: " + "; ".join(filter(None, outcomes[rate].texts()[:3])))
+        notes += campaign_lines.notes(case for group in own.values() for case in group) + self._missing_notes([cell])
+        return layout.Block(f"{self.table.name}: {name}", ["rate", "seed", "lr", "ours", "run"], rows, 2, notes)
+
+    def missing(self, cells):
+        """Returns the options of each run that these cells still lack in the paper's set-up, at one learning rate."""
+        table, found = self.table, {}
+        defaults = read_sweep(SWEEPS / f"{table.name}.toml").get("defaults", {})
+        for cell, outcomes in self.outcomes:
+            if cell.ours and cell in cells:
+                done = {seed for one in outcomes.values() if one.verdict != NOT_COMPARABLE for seed in one.values}
+                for own in (cell.own | other | {"seed": seed} for seed in table.seeds if seed not in done for other in ({}, table.against)):
+                    found.setdefault(frozenset(own.items()), {"eval-full": cell.last, **table.setup, **own, **defaults})
+        return list(found.values())
+
+    def _missing_notes(self, cells):
+        if not (runs := self.missing(cells)):
+            return []
+        seconds, sweep = papers.core_seconds(runs), f"SWEEP=jobs/sweeps/papers/{self.table.name}.toml"
+        data = sorted({papers.DATA[run["dataset"]] for run in runs if run["dataset"] in papers.DATA})
+        tunes = "tune" in read_sweep(SWEEPS / f"{self.table.name}.toml") and any(
+            not cell.rates or cell.metric.startswith(STEPS) for cell in cells)
+        return [f"missing runs: {len(runs)}" + ("" if math.isnan(seconds) else f", an estimated {papers.core_hours(seconds)} core-hours")
+                + "".join(f". Data: {text}" for text in data) + ". Command: " + f"make tune {sweep}, then " * tunes + f"make sweep {sweep}"]
+
+    def _outcome(self, cell, rate, group):
         self.outdated += sum(case.outdated for case in group)
         found = differences(cell, group[0])
         group, against = [case for case in group if case.finished] or group, self.table.against
@@ -126,28 +153,18 @@ class Comparison:
         for difference in found:
             self.differ.setdefault(difference, set()).add(cell.row_label)
         if not group[0].finished:
-            return ["-", result_table.verdict_text(group)]
-        numbers = [number(cell, case) for case in group]
+            return Outcome(result_table.verdict_text(group))
+        values = {int(case.options["seed"]): number(cell, case) for case in group}
         if against:
             others = [other and number(cell, other) for other in baselines(against, group, self.cases)]
-            numbers = [own - other if cell.counts_points else other / own for own, other in zip(numbers, others) if other is not None]
-        if not numbers:
-            return ["-", f"no {closest(against).get('algorithm', 'baseline')}"]
-        if not np.isfinite(numbers).all():
-            missed = np.isinf(numbers).sum()
-            return [f"target missed {missed}/{len(numbers)}" if missed else "nan", NOT_COMPARABLE if found else UNDECIDED]
-        middle, low, high = interval(numbers, is_ratio=bool(against) and not cell.counts_points)
-        digits = 1 if abs(middle) < 100 else 0
-        shown = f" [{low:.{digits}f}, {high:.{digits}f}]" if len(numbers) > 1 and not found else ""
-        return [f"{middle:.{digits}f}{shown} n={len(numbers)}", NOT_COMPARABLE if found else self._verdict(cell, group, low, high)]
-
-    def _verdict(self, cell, group, low, high):
-        if not cell.published:
-            return "DIVERGED" if any(case.run.diverged for case in group) else "unpublished"
-        value, diverged = result_table.number(cell.published["value"]), [case.run.diverged for case in group]
-        if value is None:  # the published run diverged
-            return UNDECIDED if len(group) == 1 else AGREES if all(diverged) else UNDECIDED if any(diverged) else OFF
-        return judge(value, low, high, cell.margin if cell.counts_points else abs(value) * cell.margin / 100)
+            values = {seed: own - other if cell.counts_points else other / own
+                      for (seed, own), other in zip(values.items(), others) if other is not None}
+        if not values:
+            return Outcome(f"no {closest(against).get('algorithm', 'baseline')}")
+        is_ratio = bool(against) and not cell.counts_points
+        if found:
+            return Outcome(NOT_COMPARABLE, verdict.summary(list(values.values()), is_ratio), values)
+        return verdict.judge(cell, values, [case.run.diverged for case in group], is_ratio, rate == SAME)
 
     def _difference_text(self, difference):
         (key, theirs, ours), where = difference, self.differ[difference]
@@ -161,21 +178,42 @@ class Comparison:
             how = "that round" if cell.epoch else "the last evaluation" if cell.last == 1 else f"mean of the last {cell.last} evaluations"
             name = cell.metric.partition("@")[0]
             counted[claims.METRICS.get(name, (name.replace("_", " "),))[0] + (f", {how}" if cell.counts_points else "")] = None
-            margins[f"{cell.margin:g} " + ("%" if not cell.counts_points else "point" if cell.margin == 1 else "points")] = None
+            margins[margin_text(cell)] = None
         metrics = (re.sub(r"round \d+", "that round", cell.published["metric"]) for cell in table.cells if cell.published)
-        notes = ["published: " + " / ".join(dict.fromkeys(metrics)),
-                 f"ours: {' / '.join(counted)}; [95 % interval of the mean] over n seeds; a diverged run scores at chance level",
-                 f"{AGREES}: the whole interval is within {' / '.join(margins)} of the published value; {OFF}: none of it is; {UNDECIDED}: "
-                 "neither, or one seed"]
+        notes = [*self._missing_notes(table.cells), "published: " + " / ".join(dict.fromkeys(metrics)),
+                 f"ours: {' / '.join(counted)}; mean ± standard deviation of n seeds"
+                 + "; a diverged run scores at chance level" * any(cell.counts_points for cell in table.cells),
+                 f"{AGREES}: the whole 95 % interval of ours minus published is within {' / '.join(margins)}; {OFF}: none of it is; "
+                 f"{UNDECIDED}: neither; lower, higher: the interval excludes zero", *self._verdict_notes()]
         if table.against:
             notes.append(f"ours are relative to the same case with {' '.join(table.against.values())}: accuracy as ours minus baseline, "
                          "cost as baseline divided by ours")
         if table.assumed:
             notes.append("not published, so assumed: " + ", ".join(f"{key} {value}" for key, value in table.assumed.items()))
-        if not self.columns:
-            notes.append(f"nothing has run yet: make sweep SWEEP=jobs/sweeps/papers/{table.name}.toml"
-                         + ", or its -small version on a laptop" * bool(table.replaced))
         return notes + table.notes
+
+    def _verdict_notes(self):
+        """Returns notes on the intervals, on the seeds needed, and on rows that lie on one side of the paper."""
+        judged = [(cell, rate, one) for cell, own in self.outcomes for rate, one in own.items() if one.difference or one.reason]
+        kinds = {"paired: a t interval of the differences between seeds that share a learning rate" if one.is_paired
+                 else "difference: with Welch's interval, from our seeds and the paper's"
+                 if verdict.published_sample(cell).count < math.inf
+                 else "a published value without a known spread and number of seeds counts as exact" for cell, _, one in judged}
+        notes, rows = sorted(kinds), {}
+        if reasons := {one.reason for *_, one in judged} - {""}:
+            notes.append("seeds needed: our total for a verdict, if our mean and spread stay as they are" + "".join(
+                f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons - {verdict.MORE_SEEDS}))
+        for cell, rate, one in judged:
+            rows.setdefault(f"{cell.row_label} at the {rate} rate", []).extend(one.difference[:1])
+        if shifted := [f"{row} ({min(found):+.1f} to {max(found):+.1f})" for row, found in rows.items()
+                       if len(found) >= 5 and min(found) * max(found) > 0]:  # fewer cells are often on one side by chance
+            notes.append("all differences of a row have one sign: " + "; ".join(shifted))
+        return notes + [f"the seeds of a cell: make table TABLE={self.table.name} CELL='{cell.row_label}/{cell.column_label}'"
+                        for cell, *_ in judged[:1]]
+
+
+def margin_text(cell):
+    return f"{cell.margin:g} " + ("%" if not cell.counts_points else "point" if cell.margin == 1 else "points")
 
 
 def published_text(row):

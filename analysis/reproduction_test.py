@@ -1,27 +1,12 @@
 """Tests how runs are matched to published cells and judged."""
 
-import unittest
-
-from analysis import layout, reproduction, sweep_cases, table
+from analysis import layout, published, sweep_cases, table
 from analysis.example_results import write_example
 from analysis.fixture import FolderTest
 
 # The set-up of the paper behind quagmire-norms.
 SETUP = {"dataset": "cifar10", "lr": "0.01", "epochs": "128", "batch": "20", "lr-schedule": "decay:64:0.1,decay:96:0.1",
          "weight-decay": "5e-4", "momentum-kind": "heavy_ball", "running-stats": "mixed", "pixels": "0..255-mean"}
-
-
-class VerdictTest(unittest.TestCase):
-    def test_agrees_off_or_undecided_by_hand(self):
-        # the 95 % interval of [89, 90, 91] is 90 +- 4.3027 / sqrt(3) = 2.484
-        _, low, high = reproduction.interval([89, 90, 91])
-        for value, margin, wanted in ((90, 2.5, "AGREES"), (90, 2.4, "UNDECIDED"), (91, 2.5, "UNDECIDED"), (94, 1.5, "OFF"),
-                                      (86, 1.5, "OFF"), (94, 1.6, "UNDECIDED")):
-            self.assertEqual(reproduction.judge(value, low, high, margin), wanted, (value, margin))
-        self.assertEqual(reproduction.judge(90, *reproduction.interval([90, float("nan"), 90])[1:], 1), "UNDECIDED")
-
-    def test_ratios_are_averaged_by_their_logarithms(self):
-        self.assertAlmostEqual(reproduction.interval([2, 8], is_ratio=True)[0], 4)
 
 
 class CompareTest(FolderTest):
@@ -31,7 +16,7 @@ class CompareTest(FolderTest):
 
     def rows(self, name="quagmire-norms"):
         block = table.published_block(name, self.folder)
-        return {(row[0], row[1]): row[2:] for row in block.rows}, layout.as_text(block)
+        return {(row[0], row[1]): row[2:5] for row in block.rows}, layout.as_text(block)
 
     def test_cells_without_a_run_say_not_run(self):
         rows, text = self.rows()
@@ -45,8 +30,21 @@ class CompareTest(FolderTest):
 
     def test_the_same_set_up_gets_a_verdict_by_the_interval_of_its_seeds(self):
         self.write_as_published([0.788, 0.790, 0.792])  # 79.0 +- 4.3027 * 0.2 / sqrt(3)
-        rows, _ = self.rows()
-        self.assertEqual(rows["BSP, GroupNorm", "iid"], ["78.9", "79.0 [78.5, 79.5] n=3", "AGREES"])
+        rows, text = self.rows()
+        self.assertEqual(rows["BSP, GroupNorm", "iid"], ["78.9", "79.0 ± 0.20 n=3", "AGREES"])
+        self.assertIn("+0.10 [-0.40, +0.60]", text)
+
+    def test_only_runs_in_the_published_set_up_reduce_what_is_missing(self):
+        self.write_as_published([0.788, 0.790])
+        self.write({**SETUP, "norm": "batch", "epochs": "1"}, 0.5)
+        self.assertRegex(" ".join(self.rows()[1].split()), r"missing runs: 46, .* \d+ core-hours.*DATASET=cifar10. Command: make sweep")
+        self.assertIn("missing runs: 20,", self.rows("fedavg-fashion-mnist")[1])  # its 18 cells share 4 cases
+
+    def test_a_cell_lists_its_seeds(self):
+        self.write_as_published([0.788, 0.790])
+        block = table.published_block("quagmire-norms", self.folder, cell="BSP, GroupNorm/iid")
+        self.assertEqual([row[1:4] for row in block.rows], [[1, "0.01", "78.8"], [2, "0.01", "79"]])
+        self.assertRaisesRegex(published.BadTable, "no cell 'BSP'", table.published_block, "quagmire-norms", self.folder, cell="BSP")
 
     def test_one_seed_is_undecided(self):
         self.write_as_published([0.789])
@@ -63,14 +61,14 @@ class CompareTest(FolderTest):
         self.write({**SETUP, "dataset": "fashion_mnist"}, 0.90, "first")
         self.write_as_published([0.76, 0.80], folder="second")
         rows, _ = self.rows()
-        self.assertTrue(rows["BSP, GroupNorm", "iid"][1].startswith("78.0 ["), rows)
+        self.assertTrue(rows["BSP, GroupNorm", "iid"][1].startswith("78.0 ±"), rows)
 
-    def test_published_and_other_learning_rates_are_two_columns(self):
+    def test_published_and_other_learning_rates_are_two_rows(self):
         common = {"algorithm": "relaysgd", "topology": "double_binary_trees", "skew": "dirichlet-published:1", "momentum": "0"}
         for rate, accuracy in (("1.2", 0.80), ("0.3", 0.85)):
             self.write({**common, "lr": rate}, accuracy)
-        rows, text = self.rows("relaysum-table2")
-        self.assertEqual(rows["RelaySGD", "alpha 1"], ["87.4 ± 0.14", "80.0 n=1", "NOT COMPARABLE", "85.0 n=1", "NOT COMPARABLE"])
+        text = self.rows("relaysum-table2")[1]
+        self.assertRegex(text, r"(?s)RelaySGD +alpha 1 +same +87.4 ± 0.14 +80.0 n=1.*RelaySGD +alpha 1 +own +87.4 ± 0.14 +85.0 n=1")
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
 
     def test_evaluations_on_a_part_of_the_test_set_are_not_compared(self):
@@ -86,7 +84,7 @@ class CompareTest(FolderTest):
             write_example(self.folder / "q", {**options, "seed": seed, "lr": rate}, accuracy=[[float("nan")] * 6] * 3,
                           loss_of_average=losses, lowest_loss=3)
         rows, text = self.rows("relaysum-figure2")
-        self.assertEqual(rows["RelaySGD, chain", "6"][:2], ["20.8 ± 1.23", "15.0 [-48.5, 78.5] n=2"])
+        self.assertEqual(rows["RelaySGD, chain", "6"][:2], ["20.8 ± 1.23", "15.0 ± 7.07 n=2"])
         self.assertNotIn("accuracy", text)
         write_example(self.folder / "q", {**options, "algorithm": "all_reduce_sgd", "topology": "complete"},
                       accuracy=[[float("nan")] * 6] * 3, lowest_loss=3)

@@ -46,7 +46,7 @@ def stated_skew(config):
     return re.sub(rf"^file:(.+)-seed{config.get('seed')}\.h5@\w+$", r"split:\1", config["skew"])
 
 
-def _split_file(options, build):
+def split_file(options, build):
     """Returns the driver's --skew for options with `skew = "split:NAME"`, and writes the file if it is missing."""
     from partitions import published_splits  # other sweeps need neither NumPy nor h5py
 
@@ -309,7 +309,7 @@ class SweepFile:
         found, home = [], ROOT / Path(self.train).parent.parent
         for options in merged:
             if str(options.get("skew")).startswith("split:"):
-                options["skew"] = _split_file(options, home)
+                options["skew"] = split_file(options, home)
             if str(options.get("task")).startswith("bench/python/examples/") and Path.cwd() != ROOT:  # as for an installed suite
                 options["task"] = f"{ROOT}/{options['task']}"
         for options, stated, answer in zip(merged, launches, show_configs(self.train, [arguments(options) for options in merged])):

@@ -22,16 +22,19 @@ def main(arguments=None):
     parser = argparse.ArgumentParser(prog="analysis.table", description=__doc__.splitlines()[0])
     what = add_arguments(parser)
     what.add_argument("--table", metavar="NAME", help="compare with a published table: " + ", ".join(published.table_names()))
+    parser.add_argument("--cell", metavar="ROW/COLUMN", help="with --table: list the seeds of one cell")
     parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
     parser.add_argument("--brief", action="store_true", help="print only the final accuracy, bytes and loss")
     parser.add_argument("--save", metavar="FILE.csv", help="add one line per finished run to a file that --runs reads")
     options = parser.parse_args(arguments)
     if options.table and (options.brief or options.save):
         parser.error("--brief and --save need --sweep or --runs")
+    if options.cell and not options.table:
+        parser.error("--cell needs --table")
     render = layout.as_markdown if options.markdown else layout.as_text
     try:
         if options.table:
-            blocks = [published_block(options.table, train=sweep_cases.TRAIN, lines=campaign_lines.PATH)]
+            blocks = [published_block(options.table, train=sweep_cases.TRAIN, lines=campaign_lines.PATH, cell=options.cell)]
             lines = []
         else:
             sweep = load(options)
@@ -69,19 +72,18 @@ def load(options, folder="."):
     return sweep_cases.load_sweep(options.sweep) if options.sweep else sweep_cases.load_runs(options.runs, folder, sweep_cases.TRAIN)
 
 
-def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None):
-    """Returns a published table with our values from every folder in `runs` and from the campaign's file `lines`."""
+def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None, cell=None):
+    """Returns a published table, or one `cell`, with our values from every folder in `runs` and from the campaign's file `lines`."""
     table = published.load_table(name)
     cases, skipped = [], []
     for folder in sorted(path for path in Path(runs).glob("*") if path.is_dir()):
         sweep = sweep_cases.load_folder(folder, train)
         cases += sweep.cases
         skipped += sweep.notes
-    if lines:  # lines with another dataset or model belong to other tables
-        task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
-        cases = campaign_lines.merge(cases, {name: case for name, case in campaign_lines.cases(lines, train).items()
-                                             if task.items() <= case.options.items()})
-    block = reproduction.Comparison(table, cases).block()
+    if lines:
+        cases = campaign_lines.merge(cases, reproduction.lines_for(table, campaign_lines.cases(lines, train)))
+    comparison = reproduction.Comparison(table, cases)
+    block = comparison.cell_block(cell) if cell else comparison.block()
     block.notes += skipped
     return block
 

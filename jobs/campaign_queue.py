@@ -117,10 +117,4 @@ class Ledger:
         """Returns the core-seconds of a case: from similar lines, else from analysis/training_costs.toml, else NaN."""
         if speeds := next(filter(None, map(self.speeds.get, self._kinds(config))), None):
             return statistics.median(speeds[-20:]) * self._size(config)
-        _, operations, seconds = papers.work([config], self.costs)
-        if math.isnan(operations) or not math.isnan(seconds):
-            return seconds
-        # Small networks reach far lower FLOP rates, so take the slower of the two measured networks closest in size.
-        flops, speeds, per_sample = self.costs["flops"], self.costs["per_core"], operations / self._size(config)
-        closest = sorted(speeds.keys() & flops.keys(), key=lambda network: abs(math.log(flops[network] / per_sample)))[:2]
-        return operations / min(flops[network] * speeds[network] for network in closest)
+        return papers.core_seconds([config], self.costs)

@@ -1,0 +1,187 @@
+"""Counts the verdicts of all published tables, from the committed runs alone (make scoreboard)."""
+
+import argparse
+import collections
+import math
+import signal
+import sys
+from typing import NamedTuple
+
+from analysis import campaign_lines, layout, papers, published, reproduction, sweep_file, verdict
+from analysis.reproduction import SAME, TUNED
+from analysis.verdict import AGREES, NOT_RUN, OFF, UNDECIDED
+
+COUNTED = {AGREES: "agree", OFF: "off", UNDECIDED: "undecided", NOT_RUN: "not run"}
+WORST_FIRST = (OFF, UNDECIDED, AGREES)
+RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
+
+
+class Result(NamedTuple):
+    """A published cell, and {SAME or TUNED: verdict.Outcome} of the runs in the paper's set-up."""
+
+    table: published.Table
+    cell: published.Cell
+    outcomes: dict
+
+    @property
+    def worst(self):
+        """The Outcome that counts. Of two undecided ones, it is the one with the graver reason."""
+        reasons = [*reversed(verdict.REASONS), ""]
+        return min(self.outcomes.values(), key=lambda one: (WORST_FIRST.index(one.verdict), reasons.index(one.reason)),
+                   default=verdict.Outcome(NOT_RUN))
+
+    @property
+    def paper(self):
+        return papers.PAPERS[self.cell.published["paper"]]
+
+    @property
+    def data(self):
+        return self.cell.published["dataset"].partition(" d=")[0]
+
+
+def results_of(comparison):
+    """Returns the Results of a table. Of the cells that read the same runs, the one at the latest epoch counts, or else the first."""
+    found = {}
+    for cell, outcomes in sorted(comparison.outcomes, key=lambda pair: -(pair[0].epoch or 0)):
+        if cell.published:
+            judged = {rate: one for rate, one in outcomes.items() if one.verdict in WORST_FIRST}
+            found.setdefault(frozenset(cell.own.items()) if cell.ours else id(cell), Result(comparison.table, cell, judged))
+    return list(found.values())
+
+
+def _grouped(items, key):
+    groups = collections.defaultdict(list)
+    for item in items:
+        groups[key(item)].append(item)
+    return groups
+
+
+def _counts(results):
+    return [sum(result.worst.verdict == name for result in results) for name in COUNTED]
+
+
+def _tally(verdicts):
+    return ", ".join(f"{verdicts.count(name)} {word}" for name, word in COUNTED.items() if name != NOT_RUN)
+
+
+def _names(texts):
+    return ", ".join(dict.fromkeys(texts))
+
+
+def _methods(results):
+    return _names(result.cell.row_label.partition(",")[0] for result in results)
+
+
+def _measure(cell):
+    return "accuracy" if cell.counts_points else "step count" if cell.metric.startswith(published.STEPS) else "saving"
+
+
+def _explain(results, reason):
+    """Returns a phrase for each distinct reason(result), with its count unless all share it."""
+    groups = _grouped(results, reason)
+    return [f"in {len(group)}, " * (len(groups) > 1) + text.format(methods=_methods(group)) for text, group in groups.items()]
+
+
+def _why_off(results):
+    def reason(result):
+        if result.worst.difference and verdict.published_sample(result.cell).count == math.inf:
+            return "the paper gives one number without a spread ({methods})"
+        rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.verdict == OFF)
+        return f"our {_measure(result.cell)} is {result.worst.side or 'different'} at {rates} ({{methods}})"
+
+    return _explain(results, reason)
+
+
+def _why_undecided(results):
+    def reason(result):
+        if result.worst.reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.ALL_PAIRED):
+            return "the paper's own seeds vary too much"
+        text = verdict.REASONS.get(result.worst.reason, "there is no number to compare")
+        return text + " ({methods})" * (result.worst.reason == verdict.MISSED)
+
+    shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
+    return _explain(results, reason) + [f"{shifted} of the {len(results)} do differ, but perhaps by less than that margin"] * bool(shifted)
+
+
+class Scoreboard:
+    """The Results of all tables, from a CSV of campaign lines. Raises sweep_file.SweepError."""
+
+    def __init__(self, path=campaign_lines.PATH):
+        lines, self.tables = campaign_lines.cases(path), list(map(published.load_table, published.table_names()))
+        self.comparisons = {table.name: reproduction.Comparison(table, list(reproduction.lines_for(table, lines).values()))
+                            for table in self.tables if not table.repeats}
+        self.results = [result for comparison in self.comparisons.values() for result in results_of(comparison)]
+        self.run = [result for result in self.results if result.outcomes]
+
+    def _seconds(self, results):
+        """Returns the core-seconds of the runs that these Results lack. Quadratics have no estimate, and take seconds each."""
+        costs = (papers.core_seconds(self.comparisons[name].missing([result.cell for result in group]))
+                 for name, group in _grouped(results, lambda result: result.table.name).items())
+        return sum(cost for cost in costs if not math.isnan(cost))
+
+    def _why_not_run(self, results):
+        possible = [result for result in results if result.cell.ours and not result.cell.differs]
+        return [f"{count} {text}" for count, text in (
+            (len(possible), f"await computing time (an estimated {papers.core_hours(self._seconds(possible))} core-hours)"),
+            (len(results) - len(possible), "need a network or method that the suite lacks")) if count]
+
+    def brief(self):
+        """Returns a row for each paper and dataset with a run, one for all others, and the reasons."""
+        groups = _grouped(self.results, lambda result: f"{result.paper}: {result.data}")
+        begun = {label: group for label, group in groups.items() if any(result.outcomes for result in group)}
+        if rest := [result for label, group in groups.items() if label not in begun for result in group]:
+            begun[f"all others, mostly on {collections.Counter(result.data for result in rest).most_common(1)[0][0]}"] = rest
+        margins = " or ".join(dict.fromkeys(f"{reproduction.margin_text(result.cell)} of {_measure(result.cell)}" for result in self.run))
+        verdicts = _grouped(self.results, lambda result: result.worst.verdict)
+        reasons = {AGREES: lambda _: [f"ours matches within a margin of {margins}, with 95 % confidence"],
+                   OFF: _why_off, UNDECIDED: _why_undecided, NOT_RUN: self._why_not_run}
+        notes = [f"{len(verdicts[name])} {word}: {'; '.join(reasons[name](verdicts[name]))}." for name, word in COUNTED.items()
+                 if verdicts[name]]
+        return layout.Block("", ["published results, rerun at full scale", *COUNTED.values()],
+                            [[label, *_counts(group)] for label, group in begun.items()], 1, notes)
+
+    def by_table(self):
+        """Returns a row for each table, grouped by paper, with notes on how results are counted."""
+        rows, notes = [], ["core-hours: an estimate for the missing runs; -: none are missing, or they are quadratics; "
+                           "no network: the suite lacks the paper's"]
+        for paper, of_paper in _grouped(self.results, lambda result: result.paper).items():
+            rows.append([paper, *[""] * 5])
+            for name, group in _grouped(of_paper, lambda result: result.table.name).items():
+                seconds, differs = self._seconds(group), group[0].cell.differs
+                rows.append([f"  {name}", *_counts(group), f"no {_names(differs)}" if differs else papers.core_hours(seconds)])
+                if both := [result for result in group if len(result.outcomes) > 1]:
+                    notes.append(f"{name} ran at two rates, and the worse verdict counts. " + ". ".join(
+                        f"At {text}: {_tally([result.outcomes[rate].verdict for result in both])}" for rate, text in RATES.items()))
+        cells = {table.name: sum(bool(cell.published) for cell in table.cells) for table in self.tables}
+        counted = {id(result.cell) for result in self.results}
+        others = [one.verdict for comparison in self.comparisons.values() for cell, outcomes in comparison.outcomes
+                  if id(cell) not in counted for one in outcomes.values()]
+        notes.append(f"{len(counted)} of {sum(cells.values())} published cells count. Left out: "
+                     f"{sum(map(cells.get, self.comparisons)) - len(counted)} that read the same runs as another cell ({_tally(others)})"
+                     + "".join(f"; {cells[table.name]} of {table.name}, which nearly repeats {table.repeats}"
+                               for table in self.tables if table.repeats))
+        for place, rule in enumerate(("without pairing seeds", "with the published means taken as exact")):
+            notes.append(f"{rule}, the count would be " + _tally([
+                min((one.simpler[place] if one.simpler else one.verdict for one in result.outcomes.values()), key=WORST_FIRST.index)
+                for result in self.run]))
+        return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], [*rows, ["total", *_counts(self.results), ""]], 1, notes)
+
+
+def main(arguments=None):
+    parser = argparse.ArgumentParser(prog="analysis.scoreboard", description=__doc__)
+    parser.add_argument("--brief", action="store_true", help="leave out the count by table")
+    parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
+    options = parser.parse_args(arguments)
+    try:
+        board = Scoreboard()
+        blocks = [board.brief()] if options.brief else [board.brief(), board.by_table()]
+    except (sweep_file.SweepError, OSError) as error:
+        print(f"scoreboard: {error}", file=sys.stderr)
+        return 1
+    print("\n\n".join(map(layout.as_markdown if options.markdown else layout.as_text, blocks)))
+    return 0
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit quietly under `| head`
+    sys.exit(main())
