@@ -8,6 +8,7 @@ import numpy as np
 
 from analysis import campaign_lines, layout, result_table, sweep_file
 from analysis.published import ACCURACIES
+from analysis.samples import t_quantile
 
 VERDICTS = SEEN, UNDECIDED, NOT_SEEN = "SEEN", "UNDECIDED", "NOT SEEN"
 METRICS = {  # metric: (label, function that returns one value per evaluation of a run)
@@ -24,10 +25,7 @@ METRICS = {  # metric: (label, function that returns one value per evaluation of
 }
 CSV = "summaries/claims.csv"  # below the results folder
 FEWEST_SEEDS = 5
-# 97.5 % quantiles of Student's t distribution, starting at 1 degree of freedom.
-QUANTILES = (12.7062, 4.3027, 3.1824, 2.7764, 2.5706, 2.4469, 2.3646, 2.3060, 2.2622, 2.2281, 2.2010, 2.1788, 2.1604, 2.1448, 2.1314,
-             2.1199, 2.1098, 2.1009, 2.0930)
-MOST_SEEDS = len(QUANTILES) + 1
+MOST_SEEDS = 20
 
 
 def number_of(run, name, last=1, epoch=None):
@@ -64,8 +62,8 @@ class Effect:
 
 
 def interval(values):
-    """Returns (mean, low, high) for the 95 % t interval of the mean of 2 or more values; slightly too wide beyond 20."""
-    mean, half = np.mean(values), QUANTILES[min(len(values), MOST_SEEDS) - 2] * np.std(values, ddof=1) / math.sqrt(len(values))
+    """Returns (mean, low, high) for the 95 % t interval of the mean of 2 or more values."""
+    mean, half = np.mean(values), t_quantile(len(values) - 1) * np.std(values, ddof=1) / math.sqrt(len(values))
     return float(mean), float(mean - half), float(mean + half)
 
 

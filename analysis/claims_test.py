@@ -33,7 +33,7 @@ def rows(numbers, name="accuracy", **more):
 
 class StatisticsTest(unittest.TestCase):
     def test_quantiles_match_the_integrated_t_density(self):
-        for freedom, quantile in enumerate(claims.QUANTILES, 1):
+        for freedom, quantile in enumerate(map(claims.t_quantile, range(1, 20)), 1):
             t = np.linspace(0, quantile, 20001)
             scale = math.exp(math.lgamma((freedom + 1) / 2) - math.lgamma(freedom / 2)) / math.sqrt(freedom * math.pi)
             density = scale * (1 + t**2 / freedom) ** (-(freedom + 1) / 2)
@@ -42,7 +42,7 @@ class StatisticsTest(unittest.TestCase):
 
     def test_interval_by_hand(self):
         # 1 to 5: mean 3, sample deviation sqrt(2.5), standard error sqrt(0.5)
-        for found, wanted in zip(claims.interval([1, 2, 3, 4, 5]), (3, 3 - 2.7764 * math.sqrt(0.5), 3 + 2.7764 * math.sqrt(0.5))):
+        for found, wanted in zip(claims.interval([1, 2, 3, 4, 5]), (3, 3 - 2.7764451052 * 0.5**0.5, 3 + 2.7764451052 * 0.5**0.5)):
             self.assertAlmostEqual(found, wanted, places=9)
 
 
@@ -80,7 +80,7 @@ class FindingTest(unittest.TestCase):
         finding, effect = self.judge((1e6, 4e6, 2e6, 2e6, 2e6), (4e6, 4e6, 4e6, 4e6, 16e6), name="payload", metric="payload", minus=None,
                                      over={"algorithm": "b"}, above=None, below=1)
         self.assertAlmostEqual(effect.middle, 2 ** ((-2 + 0 - 1 - 1 - 3) / 5))
-        mean, half = -1.4 * math.log(2), 2.7764 * math.log(2) * math.sqrt((0.36 + 1.96 + 0.16 + 0.16 + 2.56) / 4 / 5)
+        mean, half = -1.4 * math.log(2), 2.7764451052 * math.log(2) * math.sqrt((0.36 + 1.96 + 0.16 + 0.16 + 2.56) / 4 / 5)
         self.assertAlmostEqual(effect.high, math.exp(mean + half))
         self.assertEqual(effect.verdict, "UNDECIDED")
 

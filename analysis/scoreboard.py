@@ -161,9 +161,10 @@ class Scoreboard:
                      + "".join(f"; {cells[table.name]} of {table.name}, which nearly repeats {table.repeats}"
                                for table in self.tables if table.repeats))
         for place, rule in enumerate(("without pairing seeds", "with the published means taken as exact")):
-            notes.append(f"{rule}, the count would be " + _tally([
-                min((one.simpler[place] if one.simpler else one.verdict for one in result.outcomes.values()), key=WORST_FIRST.index)
-                for result in self.run]))
+            verdicts = [{rate: one.simpler[place] if one.simpler else one.verdict for rate, one in result.outcomes.items()}
+                        for result in self.run]
+            notes.append(f"{rule}, the total would be {_tally([min(own.values(), key=WORST_FIRST.index) for own in verdicts])}. "
+                         f"Results with two rates, at the paper's: {_tally([own[SAME] for own in verdicts if len(own) > 1])}")
         return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], [*rows, ["total", *_counts(self.results), ""]], 1, notes)
 
 
