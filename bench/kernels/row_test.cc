@@ -56,6 +56,19 @@ TEST(Row, OnlyPaddingMayExceedThePeak) {
             "150.0 % of the peak, 133.3 % without taps on the padding: the measured peak is too low");
 }
 
+TEST(Row, OnlyCudnnMayExceedTheTensorCoreProbe) {
+  Row row;
+  row.seconds.p50 = 1, row.flops = 450e12, row.back_end = "hand";
+  const Peaks peaks{.bytes_per_second = 3e12, .flops_per_second = 60e12, .tensor_flops_per_second = 300e12};
+  EXPECT_NE(derive_rates(row, peaks, true), "");
+  row.back_end = "vendor";
+  EXPECT_EQ(derive_rates(row, peaks, true), "");
+  EXPECT_NEAR(row.roofline, 1.5, 1e-12);
+  EXPECT_NE(derive_rates(row, peaks, false), "") << "the FP32 peak still applies";
+  row.is_cold = true, row.least_bytes_read = 4'000'000'000'000;
+  EXPECT_NE(derive_rates(row, peaks, true), "") << "so does the bandwidth";
+}
+
 std::vector<std::byte> bytes_of(const std::vector<float>& values) {
   const auto* const begin = reinterpret_cast<const std::byte*>(values.data());
   return {begin, begin + 4 * values.size()};
