@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "bench/kernels/timer.h"
+#include "bench/train/speed/clock.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {
@@ -81,9 +82,10 @@ struct Runner::Entry {
     constexpr std::size_t kLeastSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
     std::vector<double> samples;
     for (auto _ : state) {
+      const double start = train::now();
       if (is_counted) row.launches = timer->count();
       else samples.push_back(timer->sample());
-      state.SetIterationTime(is_counted ? 1 : samples.back());
+      state.SetIterationTime(train::now() - start);  // --min-time counts all calls of a sample, and their launches
     }
     while (!is_counted && samples.size() < kLeastSamples) samples.push_back(timer->sample());
     if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", "after timing: " + wrong);

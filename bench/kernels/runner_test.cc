@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "bench/kernels/operations.h"
+#include "bench/train/speed/clock.h"
 #include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {
@@ -39,11 +40,11 @@ struct Outcome {
 
 constexpr Peaks kNoLimit{1e30, 1e30, 0};
 
-Outcome run(Contest contest, const Peaks& peaks = kNoLimit) {
+Outcome run(Contest contest, const Peaks& peaks = kNoLimit, double min_time_s = 1e-5) {
   Outcome outcome;
   RunOptions options;
   options.on_device = options.cold = false;
-  options.min_time_s = 1e-5;
+  options.min_time_s = min_time_s;
   Runner runner(options, peaks, {}, [&](const Row& row) { outcome.rows.push_back(row); });
   runner.add(std::move(contest));
   outcome.is_right = runner.run();
@@ -99,6 +100,18 @@ TEST(Runner, TakesAtLeastFiveSamples) {
   }));
   ASSERT_EQ(outcome.rows[1].verdict, "PASSED");
   EXPECT_EQ(outcome.rows[1].seconds.samples, 5);
+}
+
+// At most 10,000 calls fit into the time, and fewer on a busy machine. Finding the number of samples takes a few attempts.
+TEST(Runner, EveryCallOfASampleCountsTowardsTheMinimumTime) {
+  int calls = 0;
+  const auto brief = [&](const Addresses& at) {
+    const double end = train::now() + 2e-7;
+    write_twice(at), ++calls;
+    while (train::now() < end) continue;
+  };
+  EXPECT_TRUE(run(twice("brief", brief), kNoLimit, 2e-3).is_right);
+  EXPECT_LT(calls, 60'000);
 }
 
 TEST(Runner, FreesThePreviousContest) {
