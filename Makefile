@@ -124,13 +124,13 @@ uninstall: ## remove it from PREFIX; both take DESTDIR
 .PHONY: bundle packed
 BUNDLE_MARCH = $(patsubst native,x86-64-v3,$(MARCH))
 BUNDLE_BUILD = $(BUILD)$(if $(filter -march=$(BUNDLE_MARCH),$(shell cat $(BUILD)/stamps/compile 2>/dev/null)),,-$(BUNDLE_MARCH))
-CAN_BUNDLE   = $(if $(SANITIZE),,$(and $(filter x86_64,$(shell uname -m)),$(findstring Open MPI 4.,$(shell $(MPICXX) --showme:version 2>&1))))
+CAN_BUNDLE   = $(if $(SANITIZE),,$(and $(filter x86_64,$(shell uname -m)),$(findstring Open MPI,$(shell $(MPICXX) --showme:version 2>&1))))
 bundle: ## pack programs, tests and libraries for a bare machine
 	$(call set_up,fashion_mnist python tools)
 	+$(PARALLEL_MAKE) BUILD=$(BUNDLE_BUILD) MARCH=$(BUNDLE_MARCH) ARCHIVE=$(BUILD)/skewbench.tar.xz packed
 
 packed: $(if $(and $(filter packed,$(MAKECMDGOALS)),$(CAN_BUNDLE)),$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS))
-	$(if $^,,$(error make bundle needs x86-64, Open MPI 4 and a build without SANITIZE))
+	$(if $^,,$(error make bundle needs x86-64, no SANITIZE and Open MPI; name its compiler with MPICXX=mpicxx.openmpi))
 	CXX='$(CXX)' python3 -m jobs.bundle.pack --build $(BUILD) --out $(ARCHIVE) --toolkit '$(CUDA_HOME)' $^
 
 ## Train; SWEEP=jobs/sweeps/NAME.toml

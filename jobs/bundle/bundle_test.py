@@ -23,7 +23,7 @@ for name in null zero urandom; do : >"$0/dev/$name"; mount --bind /dev/$name "$0
 exec env -i PATH=/bin "$(PATH=$PATH:/usr/sbin command -v chroot)" "$0" /bin/sh -ec "cd '/a folder/skewbench'; $1" """
 
 
-@unittest.skipUnless(os.environ.get("SKEWBENCH_TEST_FULL") and ARCHIVE.exists(), "`make test-full` packs the bundle, given Open MPI 4")
+@unittest.skipUnless(os.environ.get("SKEWBENCH_TEST_FULL") and ARCHIVE.exists(), "`make test-full` packs the bundle, given Open MPI")
 class BundleTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):

@@ -79,15 +79,20 @@ class Bundle:
         mpirun = Path(shutil.which(launch.find_launcher(driver).command[0])).resolve()
         paths = dict(re.findall(r"^path:(\w+):(.*)", output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable"), re.M))
         parts = {path: "openmpi" for path in Path(paths["pkglibdir"]).glob("mca_*.so") if not UNUSED_COMPONENT.search(path.name)}
-        pmix = [path.resolve() for name, path in libraries_of([mpirun, *parts]).items() if name.startswith("libpmix")]
+        launchers = {"mpirun": mpirun}
+        if b"OMPI_PRTERUN" in mpirun.read_bytes():  # Open MPI 5 hands over to PRRTE
+            launchers["prterun"] = Path(shutil.which("prterun", path=f"{mpirun.parent}:{os.environ['PATH']}") or "prterun")
+        pmix = [path.resolve() for name, path in libraries_of([*launchers.values(), *parts]).items() if name.startswith("libpmix")]
         for beside in (*pmix, Path(paths["pkglibdir"])):
             parts |= {path: "pmix" for path in beside.parent.glob("pmix/*.so") if not UNUSED_COMPONENT.search(path.name)}
         self.loaded += [self.carry(path, f"lib/{folder}/{path.name}") for path, folder in parts.items()]
-        for text in Path(paths["pkgdatadir"]).glob("help-*.txt"):
+        folders = [Path(paths["pkgdatadir"]), Path(paths["datadir"], "prte"), *(path.parents[1] / "share/pmix" for path in pmix)]
+        for text in (path for folder in folders for path in folder.glob("help-*.txt")):
             shutil.copy(text, self.place(f"share/openmpi/{text.name}"))
-        self.add_program(mpirun, "bin/mpirun")
-        self.foreign.append(mpirun)
-        return [mpirun, *parts]
+        for name, path in launchers.items():
+            self.add_program(path, f"bin/{name}")
+            self.foreign.append(path)
+        return [*launchers.values(), *parts]
 
     def add_libraries(self, programs):
         """Adds the libraries of `programs`, and TOOLS with theirs."""
@@ -152,6 +157,14 @@ class Bundle:
         return unknown
 
 
+def cuda_requirement(toolkit):
+    """Returns a sentence about the driver that the programs need. Any driver of the toolkit's major version will do."""
+    if not toolkit:
+        return "This bundle was built without CUDA."
+    major = re.search(r"release (\d+)", output(Path(toolkit, "bin/nvcc"), "--version"))[1]
+    return f"On the GPU's machine, nvidia-smi must show CUDA Version {major}.0 or later."
+
+
 def fill(bundle, build, programs, toolkit):
     for program in programs:
         bundle.add_program(program, str(program.relative_to(build)))
@@ -159,7 +172,7 @@ def fill(bundle, build, programs, toolkit):
     bundle.write_probes()
     for source in (path for pattern in SOURCES for path in ROOT.glob(pattern) if not path.stem.endswith(("_test", "_fixture"))):
         shutil.copy(source, bundle.place(source.relative_to(ROOT)))
-    shutil.copy(ROOT / "jobs/bundle/usage.md", bundle.place("README.md"))
+    bundle.place("README.md").write_text((ROOT / "jobs/bundle/usage.md").read_text().replace("@CUDA@", cuda_requirement(toolkit)))
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
     bundle.place("libexec/bin/revision").write_text(" ".join(gpu_run.revision()) + "\n")
@@ -173,7 +186,7 @@ def main(arguments):
     parser.add_argument("programs", nargs="+", type=Path, help="programs below the build folder")
     parser.add_argument("--build", required=True, type=Path, help="build folder")
     parser.add_argument("--out", required=True, type=Path, help="NAME.tar.xz, or NAME.tar for no compression")
-    parser.add_argument("--toolkit", help="folder of the CUDA toolkit, for its licence")
+    parser.add_argument("--toolkit", help="folder of the CUDA toolkit, for its version and licence")
     options = parser.parse_args(arguments)
     launch.catch_signals()
     try:
@@ -186,8 +199,8 @@ def main(arguments):
         sys.exit(f"bundle: {error.cmd[0]} ended with exit code {error.returncode}")
     except (OSError, launch.LaunchError) as error:
         sys.exit(f"bundle: {error}")
-    print(f"{options.out}: {len(options.programs)} programs {'with' if options.toolkit else 'without'} CUDA, "
-          f"{options.out.stat().st_size / 1e6:.1f} MB")
+    print(f"{options.out}: {len(options.programs)} programs, {options.out.stat().st_size / 1e6:.1f} MB")
+    print(cuda_requirement(options.toolkit))
 
 
 if __name__ == "__main__":

@@ -22,6 +22,8 @@ for name in "cudnn", "nccl":
   report=$(trace "$folders")
   for placeholder in "$lib"/absent/*; do
     case $report in *"${placeholder##*/} => not found"*) folders=$folders:$placeholder ;; esac
+    library=${placeholder##*/lib}
+    case $SKEWBENCH_WITHOUT in *"${library%%.*}"*) folders=$placeholder:$folders ;; esac
   done
   case $(trace "$folders") in *'not found'* | *'version `'*)
     folders=$folders:$lib/compiler
@@ -39,6 +41,12 @@ configure_mpi() {
   OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 HWLOC_PLUGINS_PATH=$lib/none
   : "${OMPI_MCA_btl_vader_single_copy_mechanism=none}" "${OMPI_MCA_rmaps_base_oversubscribe=1}" "${HOME=$root}"
   : "${OMPI_MCA_hwloc_base_binding_policy=none}"
+  if [ -e "$root/bin/prterun" ]; then  # Open MPI 5
+    OMPI_PRTERUN=$root/bin/prterun PRTE_PKGDATADIR=$OPAL_PKGDATADIR PMIX_PKGDATADIR=$OPAL_PKGDATADIR PRTE_SYSCONFDIR=$OPAL_SYSCONFDIR
+    OMPI_MCA_btl=self,sm PRTE_MCA_plm=ssh PRTE_MCA_ras=^slurm
+    : "${PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe}" "${PRTE_MCA_hwloc_default_binding_policy=none}"
+    unset OMPI_MCA_plm
+  fi
   set +a
   unset SLURM_STEP_NUM_TASKS  # in the shell of `srun --pty`, a single rank would mistake itself for one of several
 }
