@@ -57,10 +57,20 @@ class GpuDayTest(FolderTest):
 
     def test_a_hung_command_is_killed_with_its_children_and_the_next_phase_runs(self):
         self.program("mpirun", HANG)
-        text = self.day(1, "--seconds", "24", "--only", "mpirun.*train|conv2d_cuda_test$")
-        self.assertRegex(text, r"\ntrain +TIMEOUT .*\ntests +PASSED")
-        self.assertIn("last words", (self.out / "train.txt").read_text())
+        text = self.day(1, "--seconds", "8", "--only", "mpirun.*a_cuda|bench_kernels|bench_train.*lenet$")
+        self.assertRegex(text, r"\ntests +TIMEOUT .*\nkernels +PASSED")
+        self.assertIn("last words", (self.out / "tests.txt").read_text())
         self.assertNotIn(self.child(), launch.processes())
+
+    def test_only_unfinished_commands_get_the_time_that_is_left_over(self):
+        self.program("mpirun", f'[ ! -e "$GPU_DAY_BUILD/child" ] || exit 0; {HANG}')
+        self.program("train", "echo trained")
+        self.assertRegex(self.day(0, "--seconds", "24", "--phases", "train,tests"), r"\ntrain +PASSED .* 3 passed \(second try\)\n")
+        self.assertEqual((self.out / "train.txt").read_text().count("trained"), 2)
+
+    def test_a_crash_shows_its_last_lines_and_is_not_repeated(self):
+        self.program(TEST, "echo last words; kill -KILL $$")
+        self.assertRegex(self.day(1, "--phases", "tests"), r"(?s)last words.*\ntests +FAILED .* 1 failed, 1 passed\n")
 
     def test_a_signal_keeps_the_log_and_leaves_no_process(self):
         self.program(TEST, HANG)
@@ -77,6 +87,10 @@ class GpuDayTest(FolderTest):
         self.assertIn("FAILED", self.day(1))
         self.program("nvidia-smi", "exit 9")
         self.day(int(any(Path("/dev").glob("nvidia[0-9]*"))))
+
+    def test_a_broken_cudnn_does_not_stop_the_other_phases(self):
+        self.program("bench_kernels", "echo Unable to load libcudnn_graph.so.9 >&2; exit 134")
+        self.assertRegex(self.day(1, "--phases", "tests,kernels"), r"\ntests +PASSED .*\nkernels +FAILED")
 
     def test_mistakes_give_one_line_and_overwrite_nothing(self):
         write_file(self.out / "README.md", "mine")
