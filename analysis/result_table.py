@@ -77,7 +77,8 @@ class Cell:
             return "diverged" if total == 1 else f"diverged {diverged}/{total}"
         if values := self.accuracy(metric, last):
             spread = f"±{np.std(values, ddof=1):.1f}" if len(values) > 1 and not np.isnan(values).any() else ""
-            return f"{np.mean(values):.1f}{spread}" + (f" ({len(values)}/{total})" if len(values) < total else "")
+            mean = round(float(np.mean(values)), 5)  # a tie such as 74.35 must round alike from a result file and from a CSV
+            return f"{mean:.1f}{spread}" + (f" ({len(values)}/{total})" if len(values) < total else "")
         begun = [value for case in self.cases if case.state in ("RUNNING", "INTERRUPTED") and (value := case.numbers(metric)) is not None]
         return f"({np.mean(begun):.1f})" if begun else worst_state(self.cases).lower()
 

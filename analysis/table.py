@@ -25,6 +25,7 @@ def main(arguments=None):
     parser.add_argument("--cell", metavar="ROW/COLUMN", help="with --table: list the seeds of one cell")
     parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
     parser.add_argument("--brief", action="store_true", help="print only the final accuracy, bytes and loss")
+    parser.add_argument("--only", metavar="WORD", help="print only the tables with WORD in their title, and no heading")
     parser.add_argument("--save", metavar="FILE.csv", help="add one line per finished run to a file that --runs reads")
     options = parser.parse_args(arguments)
     if options.table and (options.brief or options.save):
@@ -41,11 +42,16 @@ def main(arguments=None):
             lines = [heading_text(sweep), "", ""]
             view = result_table.Grid(sweep.cases, options.metric, options.clock)
             if options.brief and sweep.cases and not view.without_classes():
-                blocks = [brief_block(sweep, view, options.last), _loss_block(view, view.rows)]
+                blocks = [brief_block(sweep, view, options.last), _loss_block(view, view.rows),
+                          _block(view, view.rows, "Bytes sent per worker", {"sent": result_table.Cell.payload_text})]
             else:
                 blocks = sweep_blocks(sweep, view, options.target, options.last, wide=options.markdown)
             if options.save:
                 campaign_lines.save(options.save, sweep.cases)
+        if options.only:
+            lines, blocks = [], [block for block in blocks if options.only.lower() in block.title.lower()]
+            if not blocks:
+                raise sweep_file.SweepError(f"no table has '{options.only}' in its title")
     except (sweep_file.SweepError, OSError) as error:
         print(f"table: {error}", file=sys.stderr)
         return 1
