@@ -2,7 +2,7 @@
 
 The two sides may round a ReLU input, or the gap between two pooled values, to different signs. Such a flip is rare, has a large effect and
 depends on the CPU. A failed comparison is therefore repeated with other seeds, since a fault shows in all of them.
-bench/python/tasks.md has the measurements behind the bounds.
+bench/python/tasks.md explains the bounds.
 """
 
 from pathlib import Path
