@@ -27,6 +27,10 @@ QUOTED = re.compile(r"^<!-- numbers from: (.+?)(?:; except (.+))? -->\n\n?" + PA
 CONSTANTS = re.compile(r"^<!-- constants: .+ -->\n\n?" + PARAGRAPH, re.M)
 NUMBER = re.compile(r"(?<![\w.])(?<![A-Za-z]-)(?:\d{1,3}(?:,\d{3})+(?![\d.]\d)|\d+(?:\.\d+)?)")
 NOT_PROSE = re.compile(r"`[^`]*`|\]\([^)]*\)|\b(?:Table|Fig\.|Figure)\s\d+|^ *\d\. ", re.M)
+TABLE = re.compile(r"(?:^ *\|.*\n?)+", re.M)
+UNIT = r"(?:%|(?:points?|times|x|steps|[kKMGT]?B|[mµun]?s|GFLOP|samples)\b)"
+NUMERIC_CELL = re.compile(rf"\|[ *(+−-]*\d(?:[-+−±→\d.,e /*()\[\]]|to|{UNIT})*(?=\|)")
+MEASUREMENT = re.compile(rf"(?<![\w.])\d+\.\d+\s?{UNIT}")
 
 
 class CommandError(Exception):
@@ -106,6 +110,9 @@ def problems(text):
         text = pattern.sub(lambda block: "\n" * len(block[0]), text)
     for found in re.finditer(r"^ {0,3}<!--", text, re.M):
         yield found.start(), "unknown or incomplete marker; see analysis/docs.md"
+    typed = [found for table in TABLE.finditer(text) if (found := NUMERIC_CELL.search(text, *table.span()))]
+    for found in typed or MEASUREMENT.finditer(text):
+        yield found.start(), f"'{' '.join(found[0].strip('|').split())}' looks like a measurement without a source; see analysis/docs.md"
 
 
 def process(page, check):

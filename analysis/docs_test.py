@@ -1,9 +1,11 @@
 """Compares the documentation with the committed results, and tests that docs.py notices a wrong number."""
 
+import re
 import sys
+import textwrap
 
 from analysis import docs
-from analysis.fixture import ROOT, FolderTest, capture, write_file
+from analysis.fixture import BUILD, ROOT, FolderTest, capture, write_file
 
 
 def run_docs(*arguments):
@@ -42,6 +44,21 @@ class DocsTest(FolderTest):
         self.assert_problem(marker + "LeNet-5 with 16 workers at `label:100`:\n81.5 % after 1,200 steps.\n\nUse 3 ranks.", None)
         for wrong in ("81.6", "1.5", "81", "200"):
             self.assert_problem(f"{marker}It reaches\n{wrong}.", f"does not print {wrong};")
+
+    def test_typed_measurements_need_a_source(self):
+        tables = [f"| a | b |\n|---|---|\n| ring | {cell} |\n" for cell in ("81", "**81.5**", "81.5 ± 0.2", "93 MB, 9 s", "-1e-6")]
+        for text in (*tables, "It loses 7.9\npoints.", "It reaches 81.5 %.", "    PASSED 4.04ms"):
+            self.assert_problem(text, "without a source")
+            self.assert_problem(f"<!-- constants: a paper -->\n{text}", None)
+            self.assert_problem(f"<!-- constants: a paper -->\nOther text.\n\n{text}", "without a source")
+        self.assert_problem("Python 3.9 suffices.\n\n| v2 | 16-byte loads |\n", None)
+
+    def test_the_topology_tool_prints_its_examples(self):
+        page = (ROOT / "comm/topology/tool.md").read_text(encoding="utf-8")
+        examples = re.findall(r"\$ build/bin/topology (.*)\n((?:    .*\n)+)", page)
+        self.assertTrue(examples)
+        for arguments, shown in examples:
+            self.assertEqual(capture([BUILD / "bin/topology", *arguments.split()]), (0, textwrap.dedent(shown)))
 
     def test_broken_markers(self):
         for text in ("<!-- output of: echo 1 -->\n1\n", "<!-- number from: echo 1 -->\n2\n", "<!-- end -->\n"):
