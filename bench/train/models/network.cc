@@ -1,16 +1,13 @@
-// The forward pass, loss and backward pass of a network. A training step enters at enqueue_gradient().
+// A network's construction and entry points. A training step enters at enqueue_gradient() and continues in network_passes.h.
 #include "bench/train/models/network.h"
 
-#include <omp.h>
-
 #include <algorithm>
-#include <chrono>
-#include <exception>
 #include <tuple>
 #include <utility>
 
-#include "bench/train/models/device_transfers.h"
-#include "kernels/elementwise/elementwise.h"
+#include "bench/train/models/network_device.h"
+#include "bench/train/models/network_passes.h"
+#include "bench/train/models/network_threads.h"
 
 namespace skewbench::train {
 namespace {
@@ -21,25 +18,7 @@ constexpr int64_t kCoupledEvaluation = 32;
 // A GPU needs large micro-batches: 256 samples, or as many as fit into 8 GiB of activations.
 constexpr int64_t kDeviceMicroBatch = 256, kDeviceActivationBytes = int64_t{8} << 30;
 
-double now() { return std::chrono::duration<double>(std::chrono::steady_clock::now().time_since_epoch()).count(); }
-
 }  // namespace
-
-// A layer and the slots that hold the gradients of its activations (-1: none).
-template <class T>
-struct BasicNetwork<T>::Node {
-  LayerNode node;
-  std::unique_ptr<Layer<T>> layer;
-  const T* parameters = nullptr;
-  struct Target {
-    int slot = -1;            // the layer writes here
-    int sum = -1;             // an earlier gradient of the same activation, to accumulate into
-    bool accumulate = false;  // `slot` holds that earlier gradient, and the layer adds to it
-  };
-  int output = -1;
-  Target input = {}, residual = {};
-  int64_t begin = 0, end = 0;  // range of its parameters if the layer can run on parts of a batch; otherwise 0
-};
 
 template <class T>
 BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& transform, Backend backend, int threads)
@@ -77,50 +56,6 @@ BasicNetwork<T>::BasicNetwork(Architecture architecture, const InputTransform& t
 template <class T>
 BasicNetwork<T>::~BasicNetwork() = default;
 
-// Assigns a slot to each activation gradient. It reuses the most recently freed slot, which is still in the cache.
-template <class T>
-void BasicNetwork<T>::plan_gradients() {
-  std::vector<int> free, slot_by_activation(static_cast<std::size_t>(architecture_.activations()), -1);
-  auto size_of = [&](int activation) { return architecture_.shape(activation).size(); };
-  auto take = [&](int activation) {
-    if (free.empty()) {
-      free.push_back(static_cast<int>(slot_sizes_.size()));
-      slot_sizes_.push_back(0);
-    }
-    const int taken = free.back();
-    free.pop_back();
-    auto& size = slot_sizes_[static_cast<std::size_t>(taken)];
-    size = std::max(size, size_of(activation));
-    return taken;
-  };
-  auto slot_of = [&](int activation) -> int& { return slot_by_activation[static_cast<std::size_t>(activation)]; };
-  auto target = [&](int activation) -> typename Node::Target {
-    if (activation <= 0) return {};  // no residual, or the images
-    const int taken = take(activation);
-    if (slot_of(activation) >= 0) return {taken, slot_of(activation)};
-    slot_of(activation) = taken;
-    return {taken, -1};
-  };
-
-  slot_of(architecture_.activations() - 1) = take(architecture_.activations() - 1);
-  for (std::size_t i = nodes_.size(); i-- > 0;) {
-    Node& node = nodes_[i];
-    const int input = node.node.input;
-    if (node.node.loss_weight > 0) slot_of(node.node.output) = take(node.node.output);
-    node.output = slot_of(node.node.output);
-    node.residual = target(node.node.residual);
-    if (node.layer->gradient_in_place() && input > 0 && slot_of(input) < 0) {
-      node.input.slot = slot_of(input) = node.output;  // the output's gradient is overwritten and not freed
-    } else {
-      if (node.layer->can_accumulate() && slot_of(input) >= 0) node.input = {.slot = slot_of(input), .accumulate = true};
-      else node.input = target(input);
-      free.push_back(node.output);
-    }
-    for (const auto& written : {node.input, node.residual})
-      if (written.sum >= 0) free.push_back(written.slot);
-  }
-}
-
 template <class T>
 void BasicNetwork<T>::allocate(int64_t samples) {
   if (samples <= capacity_) return;
@@ -148,176 +83,6 @@ void BasicNetwork<T>::set_parameters(const T* parameters, Layers layers) {
 }
 
 template <class T>
-LabelledImages<T> BasicNetwork<T>::stage(const LabelledImages<T>& samples, int64_t first, int64_t count) {
-  const Shape& image = architecture_.shape(0);
-  LabelledImages<T> part = samples;
-  part.count = count;
-  part.before += first;
-  part.images += first * samples.image_bytes(image);
-  part.labels += first;
-  if (part.weights) part.weights += first;
-  if (part.changes) part.changes += first;
-  if (transfers_) {
-    softmax_cross_entropy::check(count, classes(), part.labels);
-    transfers_->upload(part, image);
-  }
-  return part;
-}
-
-template <class T>
-void BasicNetwork<T>::settle() {
-  if (transfers_) transfers_->settle();
-  for (const auto& other : on_other_streams_) other.second->settle();
-}
-
-template <class T>
-void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
-  backend_.run(elementwise::BasicAdd<T>{count, sum, term, sum});
-}
-
-/// The training loss. Adds it to `loss` (on a device, download_losses() does) and writes the gradient of the classifier's logits.
-template <class T>
-void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss) {
-  double* const sum = &results_.data()[&classifier - nodes_.data()].loss_sum;
-  backend_.run(softmax_cross_entropy::BasicLossAndGradient<T>{staged.count, classes(), activation(classifier.node.output), staged.labels,
-                                                              staged.weights, normaliser, losses, slot(classifier.output), sum});
-  if (!transfers_) loss += *sum;
-}
-
-template <class T>
-void BasicNetwork<T>::download_losses(Layers layers, double& loss) {
-  for (std::size_t i = layers.end; transfers_ && i-- > layers.begin;)
-    if (i + 1 == nodes_.size() || nodes_[i].node.loss_weight > 0) transfers_->add_later(results_.data() + i, loss, nullptr);
-}
-
-/// Runs work() as a routine on a device. It may depend only on the other arguments and the layers' parameters.
-template <class T>
-template <class Action>
-void BasicNetwork<T>::repeat(Work kind, Layers layers, const LabelledImages<T>& staged, const T* gradient,
-                             std::initializer_list<int64_t> sizes, Action work) {
-  if (!transfers_) return work();
-  device::RoutineKey key{sizes, {nodes_[layers.begin].parameters, gradient, staged.weights, staged.changes}};
-  key.sizes.insert(key.sizes.end(), {static_cast<int64_t>(kind), static_cast<int64_t>(layers.end - layers.begin), staged.count,
-                                     architecture_.micro_batch, staged.change.from_h, staged.change.from_w});
-  if (kind != Work::gradient) return routines_.run(memory().queue(), key, work);
-  if (std::ranges::any_of(nodes_, [](const Node& node) { return node.layer->depends_on_position(); }))
-    key.values = {staged.worker, staged.before};
-  if (routines_.replay(memory().queue(), key, work)) this->between_layers();
-}
-
-/// Returns the copy of the network that belongs to the queue's current stream.
-template <class T>
-BasicNetwork<T>& BasicNetwork<T>::on_stream() {
-  const std::size_t turn = transfers_ ? memory().queue().turn() : 0;
-  if (turn == stream_) return *this;
-  if (!on_other_streams_.contains(turn)) {
-    auto copy = std::make_unique<BasicNetwork>(architecture_, transform_, backend_);
-    copy->set_micro_batch(architecture_.micro_batch);
-    copy->between_layers = [this] { this->between_layers(); };
-    on_other_streams_[turn] = std::move(copy);
-  }
-  return *on_other_streams_[turn];
-}
-
-// Counts the activations and the gradient twice, to allow for activation gradients, workspaces and the gradient of a micro-batch.
-template <class T>
-int64_t BasicNetwork<T>::bytes_per_stream(int64_t batch) const {
-  const int64_t samples = architecture_.couples_samples() ? batch : std::min(batch, architecture_.micro_batch);
-  return 2 * (samples * architecture_.activation_size() + layout().size()) * int64_t{sizeof(T)};
-}
-
-template <class T>
-LayerCall<T> BasicNetwork<T>::layer_call(std::size_t layer, int64_t first, int64_t count) {
-  const LayerNode& node = nodes_[layer].node;
-  return {count, nodes_[layer].parameters, activation(node.input, first), activation(node.residual, first), activation(node.output, first)};
-}
-
-template <class T>
-const T* BasicNetwork<T>::forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation) {
-  const double length = architecture_.run_samples;
-  const Pass pass{is_evaluation, staged.worker, staged.before, length > 0 ? std::min(1.0, static_cast<double>(staged.before) / length) : 0};
-  const Shape& shape = architecture_.shape(0);
-  const int64_t n = staged.count;
-  if (layers.begin == 0)
-    backend_.run(elementwise::BasicImageToReal<T>{n * shape.size() / mean_.size(), mean_.size(),
-                                                  staged.changes ? transfers_->augmented(staged) : staged.images, mean_.data(),
-                                                  scale_.data(), activation(0)});
-  double start = now();
-  for (std::size_t i = layers.begin; i < layers.end; ++i) {
-    const auto take = [&](int64_t thread, int64_t first, int64_t count) {
-      on_thread(thread).nodes_[i].layer->forward(layer_call(i, first, count), pass);
-    };
-    in_parts(n, nodes_[i].end > 0 ? architecture_.micro_batch : n, take, [](int64_t, int64_t) {});
-    const double end = now();
-    seconds_[i].forward += end - start;
-    after_layer();
-    start = now();
-  }
-  return activation(static_cast<int>(layers.end));  // layer i reads earlier ones and writes i + 1
-}
-
-template <class T>
-void BasicNetwork<T>::backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss) {
-  const int64_t n = staged.count;
-  for (std::size_t i = layers.end; i-- > layers.begin;) {
-    const Node& node = nodes_[i];
-    if (const double weight = node.node.loss_weight; weight > 0)
-      add_loss(staged, node, normaliser / weight, auxiliary_losses_.at_least(n), loss);
-    const double start = now();
-    const auto at = [&](int index, int activation, int64_t sample) {
-      return index < 0 ? nullptr : slot(index) + sample * architecture_.shape(activation).size();
-    };
-    const auto take = [&](int64_t thread, int64_t first, int64_t count) {
-      BasicNetwork& network = on_thread(thread);
-      LayerCall<T> call = layer_call(i, first, count);
-      call.dy = at(node.output, node.node.output, first);
-      call.dx = at(node.input.slot, node.node.input, first);
-      call.accumulate = node.input.accumulate;
-      call.dresidual = at(node.residual.slot, node.node.residual, first);
-      call.gradient = first == 0 ? gradient : network.part_.at_least(layout().size());
-      network.nodes_[i].layer->backward(call);
-    };
-    in_parts(n, node.end > 0 ? architecture_.micro_batch : n, take,
-             [&](int64_t first, int64_t count) { add_parts(first, count, node.begin, node.end, gradient); });
-    for (const auto& [target, of] : {std::pair(node.input, node.node.input), std::pair(node.residual, node.node.residual)})
-      if (target.sum >= 0) add(n * architecture_.shape(of).size(), slot(target.slot), slot(target.sum));
-    seconds_[i].backward += now() - start;
-    after_layer();
-  }
-}
-
-/// Runs forward pass, loss and backward pass over a range that ends with the last layer.
-template <class T>
-void BasicNetwork<T>::forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses,
-                                           double& loss) {
-  const double start = now();
-  forward(staged, layers, /*is_evaluation=*/false);
-  add_loss(staged, nodes_.back(), normaliser, losses, loss);
-  const double middle = now();
-  backward(staged, normaliser, layers, gradient, loss);
-  forward_seconds_ += middle - start;
-  backward_seconds_ += now() - middle;
-}
-
-/// Calls action(i) for i in [0, count), each on its own thread. The calling thread runs i = 0.
-template <class T>
-template <class Action>
-void BasicNetwork<T>::in_parallel(int64_t count, Action action) {
-  if (count == 1) return action(0);
-  std::exception_ptr error;  // exceptions must not escape the parallel region
-#pragma omp parallel for num_threads(count) schedule(static, 1)
-  for (int64_t i = 0; i < count; ++i) {
-    try {
-      action(i);
-    } catch (...) {
-#pragma omp critical
-      error = std::current_exception();
-    }
-  }
-  if (error) std::rethrow_exception(error);
-}
-
-template <class T>
 void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss) {
   allocate(count);
   const LabelledImages<T> staged = stage(samples, first, count);
@@ -326,33 +91,6 @@ void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t firs
     if (first == 0) zero_gaps(gradient);  // those of part_ are never written
   });
   download_losses(all(), loss);
-}
-
-/// Splits the samples into parts of `step` and calls part(thread, first sample, count) in rounds of one part per thread. After each
-/// round, after(begin, end) receives the range of threads whose results must be added to those of the first part.
-template <class T>
-template <class Part, class After>
-void BasicNetwork<T>::in_parts(int64_t samples, int64_t step, Part part, After after) {
-  const int64_t parts = (samples + step - 1) / step;
-  const int64_t threads = omp_in_parallel() ? 1 : std::min(parts, std::ssize(replicas_) + 1);  // in a nested call the replicas are busy
-  for (int64_t done = 0; done < parts; done += threads) {
-    const int64_t count = std::min(threads, parts - done);
-    in_parallel(count, [&](int64_t thread) {
-      const int64_t first = (done + thread) * step;
-      part(thread, first, std::min(step, samples - first));
-    });
-    after(done == 0 ? 1 : 0, count);
-  }
-}
-
-/// Adds [begin, end) of the part_ of threads first .. count-1 to `gradient`, in that order. Running statistics come from the first part.
-template <class T>
-void BasicNetwork<T>::add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient) {
-  if (first == count) return;
-  in_parallel(count, [&](int64_t range) {
-    const int64_t from = begin + (end - begin) * range / count, to = begin + (end - begin) * (range + 1) / count;
-    for (int64_t i = first; i < count; ++i) add(to - from, on_thread(i).part_.data() + from, gradient + from);
-  });
 }
 
 template <class T>
@@ -411,19 +149,6 @@ void BasicNetwork<T>::backward_from(int cut, const T* cut_gradient, int64_t n, T
   double none = 0;
   const LabelledImages<T> staged{n, nullptr, nullptr, nullptr};
   repeat(Work::backward_from, first, staged, gradient, {}, [&] { backward(staged, 1, first, gradient, none); });
-}
-
-template <class T>
-void BasicNetwork<T>::zero_gaps(T* gradient) {
-  int64_t next = 0;
-  const auto zero_until = [&](int64_t end) {
-    if (end > next) memory().zero(gradient + next, (end - next) * static_cast<int64_t>(sizeof(T)));
-  };
-  for (const Tensor& tensor : layout().tensors()) {
-    zero_until(tensor.offset);
-    next = tensor.offset + tensor.length;
-  }
-  zero_until(layout().size());
 }
 
 template <class T>

@@ -113,6 +113,7 @@ class BasicNetwork : public Task<T> {
 
  private:
   struct Node;
+  static double now();
   void plan_gradients();
   void allocate(int64_t samples);
   struct Layers {  // a range of node indices
