@@ -169,10 +169,7 @@ class Context {
     train_on(draw(worker, count), worker, parameters, gradient);
   }
   void train_on(const Batch& batch, int worker, const T* parameters, T* gradient) {
-    const Timed timed(meter().seconds.compute);
-    task_.enqueue_gradient(parameters, batch, gradient, pending_losses_.emplace_back(Loss{worker, step_, 0.0}).loss);
-    clock().compute(worker, static_cast<double>(batch.count));
-    if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
+    train_with(worker, batch, [&](double& loss) { task_.enqueue_gradient(parameters, batch, gradient, loss); });
   }
 
   /// Charges the work to `worker`. The samples may belong to any worker.
@@ -213,10 +210,17 @@ class Context {
   /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
   void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
     const Timed timed(meter().seconds.compute);
-    const sgd::BasicStep<T> arguments{sgd_layout_.table(), optimizer,     parameters,      gradient, first.values, out,
-                                      first.is_stored,     second.values, second.is_stored};
-    if (hyper_.plain_loops && !memory().on_device()) run_ref(arguments);
-    else device::run(memory(), arguments);
+    apply(update_of(optimizer, parameters, gradient, out, first, second));
+  }
+  /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch.
+  void train_and_step(int worker, const sgd::Options& optimizer, T* out, Moment first, Moment second = {}) {
+    const Batch& batch = draw(worker);
+    const sgd::BasicStep<T> update = update_of(optimizer, x(worker), gradient(), out, first, second);
+    train_with(worker, batch, [&](double& loss) {
+      if (task_.enqueue_step(batch, gradient(), update, loss)) return;
+      task_.enqueue_gradient(update.x, batch, gradient(), loss);
+      apply(update);
+    });
   }
 
   /// The same as train(), with the weight decay added to the gradient.
@@ -330,6 +334,25 @@ class Context {
     if (!std::isfinite(of.loss) && !diverged_) diverged_ = {of.step, of.worker};
   }
 
+  /// Calls enqueue(loss), charges the batch to the worker and records the loss once it is known.
+  template <class Action>
+  void train_with(int worker, const Batch& batch, Action enqueue) {
+    {
+      const Timed timed(meter().seconds.compute);  // settle() times itself
+      enqueue(pending_losses_.emplace_back(Loss{worker, step_, 0.0}).loss);
+    }
+    clock().compute(worker, static_cast<double>(batch.count));
+    if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
+  }
+
+  sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first, Moment second) const {
+    return {sgd_layout_.table(), optimizer, from, gradient, first.values, out, first.is_stored, second.values, second.is_stored};
+  }
+  void apply(const sgd::BasicStep<T>& update) {
+    if (hyper_.plain_loops && !memory().on_device()) run_ref(update);
+    else device::run(memory(), update);
+  }
+
   /// Waits for the device and records the pending losses.
   void settle() {
     const Timed timed(meter().seconds.compute);
@@ -393,8 +416,7 @@ class LocalStep {
 
   /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated.
   void take(int worker, T* out, bool keep_momentum = false) {
-    ctx_.train(worker, ctx_.x(worker), ctx_.gradient());
-    update(worker, ctx_.gradient(), out, keep_momentum);
+    ctx_.train_and_step(worker, ctx_.optimizer(), out, {momentum(worker), !keep_momentum}, {second_moment(worker), !keep_momentum});
   }
 
   /// The same with a given gradient. out may be x_i.

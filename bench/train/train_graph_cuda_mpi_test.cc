@@ -68,13 +68,13 @@ TEST(GraphCuda, ResNet20ChoosesItsVersionsOnceAndIsOneLaunch) {
   on.run({.n = 1, .is_augmented = true});
   const int64_t choices = on.queue.counts().choices;
   EXPECT_GE(choices, 2 * std::ssize(on.network.architecture().nodes()));
-  for (int i = 1; i <= 2; ++i) on.run({.n = 1, .parameters = 1, .is_augmented = true, .before = i});
+  for (int i = 1; i <= 3; ++i) on.run({.n = 1, .parameters = 1, .is_augmented = true, .before = i});
   fmt::print("ResNet-20: {} choices in all, {} stream operations per gradient\n", on.queue.counts().choices, on.operations);
   EXPECT_EQ(on.queue.counts().choices, choices);
-  EXPECT_EQ(on.queue.counts().captures, uses_graphs ? 1 : 0);
-  EXPECT_EQ(on.queue.counts().graph_launches, uses_graphs ? 2 : 0);
+  EXPECT_EQ(on.queue.counts().captures, uses_graphs ? 2 : 0);
+  EXPECT_EQ(on.queue.counts().graph_launches, uses_graphs ? 3 : 0);
   if (!uses_graphs || !device::properties().is_on_cpu) return;
-  EXPECT_EQ(on.operations, 1u + 4u) << "one launch, and copies of the images, their changes, the labels and the loss";
+  EXPECT_EQ(on.operations, 1u);
 }
 
 void expect_graphs_to_follow_every_change(const device::Choice& choice) {
@@ -102,7 +102,7 @@ void expect_graphs_to_follow_every_change(const device::Choice& choice) {
                                     {.n = 6},
                                     {}};
     for (const OnDevice::Call& call : calls)
-      for (int i = 0; i < 3; ++i) expect_same(graph.run(call), plain.run(call), fmt::format("{}, call {}, run {}", norm, &call - calls, i));
+      for (int i = 0; i < 4; ++i) expect_same(graph.run(call), plain.run(call), fmt::format("{}, call {}, run {}", norm, &call - calls, i));
     EXPECT_GT(graph.queue.counts().graph_launches, graph.queue.counts().captures);
   }
 }
@@ -125,6 +125,45 @@ TEST(GraphCuda, FollowsEveryChange) {
   expect_graphs_to_follow_every_change({});
 }
 
+// The reference waits for each gradient and passes the optimiser's options as kernel arguments. The emulator runs work as late as it may,
+// so the graphs read the wrong batch and rate if the host reuses a staging buffer too early.
+TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
+  NEEDS_DEVICE();
+  const Case c{"logistic", "none", {8, 8, 3}};
+  const auto run = [&](bool uses_graphs) {
+    OnDevice on(c, architecture_of(c), {}, uses_graphs);
+    const sgd::DeviceLayout layout(on.network.layout());
+    Buffer<float> moments(on.network.memory(), 4 * on.size);
+    on.run({.n = 5, .worker = 2}), on.run({.n = 9, .worker = 2});  // from here on, only staging buffers grow
+    std::vector<double> losses(48);
+    std::vector<device::Event> ends(losses.size());
+    for (uint32_t i = 0; i < losses.size(); ++i) {
+      const int step = static_cast<int>(i / 2), worker = static_cast<int>(i % 2);
+      const Samples samples(c, step == 8 ? 5 : 2, i);
+      const LabelledImages<float> batch{samples.n, samples.images.data(), samples.labels.data(), nullptr, nullptr, {}, worker};
+      float *x = on.x.data() + worker * on.size, *gradient = on.gradients.data(), *m = moments.data() + 2 * worker * on.size;
+      sgd::Step update{layout.table(), {.lr = 0.001 * i}, x, gradient, m, x, step < 20, step < 12 ? nullptr : m + on.size};
+      update.options.correct_moments(step);
+      if (uses_graphs) {
+        EXPECT_TRUE(on.network.enqueue_step(batch, gradient, update, losses[i]));
+      } else {
+        on.network.enqueue_gradient(x, batch, gradient, losses[i]), on.network.settle();
+        device::run(on.network.memory(), update);
+      }
+      ends[i].record(on.queue.stream());
+      if (uses_graphs && step == 7 && device::properties().is_on_cpu) {
+        EXPECT_FALSE(ends[i - 3].has_completed()) << "the host has waited for the worker's previous step";
+      }
+    }
+    on.network.settle();
+    std::vector<float> result(static_cast<std::size_t>(2 * on.size));
+    on.network.memory().download(result.data(), on.x.data(), 8 * on.size);
+    for (const double loss : losses) result.push_back(static_cast<float>(loss));
+    return result;
+  };
+  expect_same(run(true), run(false), "parameters and losses");
+}
+
 TEST(StreamsCuda, EveryAlgorithmKeepsItsBits) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
@@ -143,22 +182,31 @@ TEST(StreamsCuda, CudnnKeepsItsBits) {
   expect_streams_to_keep_the_bits("16x16x3,3,70,20/resnet20/batch", "ring/n7/iid/d_psgd/seed2/kernels=vendor");
 }
 
-TEST(StreamsCuda, EachWorkerKeepsItsStreamAndItsGraph) {
-  NEEDS_DEVICE();
+void expect_one_operation_per_worker(const std::string& algorithm) {
+  SCOPED_TRACE(algorithm);
   const Settings settings =
-      parse_case("train:synthetic:2x2x1,3,60,20/mlp/none/ring/n12/iid/d_psgd/seed2/batch=2/device=cuda/lr-schedule=warmup:9");
+      parse_case("train:synthetic:2x2x1,3,60,20/mlp/none/ring/n12/iid/" + algorithm + "/batch=2/device=cuda/lr-schedule=warmup:9");
   const CaseData data = load_case(settings);
   Trainer<float> trainer(settings, data.dataset, data.partition, *exchange::test_communicator());
   Context<float>& ctx = trainer.context();
   const device::Queue& queue = *trainer.queue();
-  for (int step = 0; step < 2; ++step) trainer.step(step);
+  for (int step = 0; step < 3; ++step) trainer.step(step);
   const device::Queue::Counts before = queue.counts();
   std::map<device::Stream, int> launches;
-  ctx.task().between_layers = [&] { ++launches[queue.stream()]; };
-  trainer.step(2);
+  std::vector<uint64_t> operations;  // so far, after each graph launch
+  ctx.task().between_layers = [&] { ++launches[queue.stream()], operations.push_back(cuda_on_cpu::stream_operations); };
+  trainer.step(3);
   EXPECT_EQ(std::ssize(launches), kCudaStreams);
   EXPECT_EQ(queue.counts().captures, before.captures);
   EXPECT_EQ(queue.counts().graph_launches - before.graph_launches, ctx.last() - ctx.first());
+  if (!device::properties().is_on_cpu) return;
+  EXPECT_EQ(operations.back() - operations.at(operations.size() - 4), 3u) << "no message starts between the last four workers";
+}
+
+TEST(StreamsCuda, EachWorkerKeepsItsStreamAndItsStepIsOneOperation) {
+  NEEDS_DEVICE();
+  for (const char* algorithm : {"d_psgd/seed2", "qg_dsgdm_n/seed2", "qg_dsgdm_n/seed2/optimizer=adam", "relaysgd/seed2"})
+    expect_one_operation_per_worker(algorithm);
 }
 
 }  // namespace

@@ -21,14 +21,14 @@ struct RoutineKey {
 /// The routines of one caller. Their buffers may grow between runs, but never shrink. Runs cannot be nested.
 class Routines {
  public:
-  static constexpr std::size_t kMaxGraphs = 256;  ///< bounds the driver's memory; further keys run without a graph
+  static constexpr std::size_t kMaxGraphs = 512;  ///< bounds the driver's memory; further keys run without a graph
 
   /// Calls work(), whose operations reuse the versions of the first run with these sizes and equally aligned arrays.
   void run(Queue& queue, const RoutineKey& key, const std::function<void()>& work);
 
   /// The same, but every run after the first is one graph launch. work() is called only to capture the graph, so it must do nothing but
-  /// enqueue work on device memory. Any release of device memory leads to a new capture, because a buffer may have moved.
-  /// Returns whether it launched a graph.
+  /// enqueue work. Any release of device memory leads to a new capture, because a buffer may have moved. Page-locked memory must be
+  /// covered by the key. Returns whether it launched a graph.
   bool replay(Queue& queue, const RoutineKey& key, const std::function<void()>& work);
 
  private:

@@ -85,7 +85,18 @@ __device__ Range range_of(const Table& table, int64_t i) {
   return table.ranges[low];
 }
 
+// Replaces the options by those in device memory, which a block reads once. All its threads must call this.
+__device__ void read_uploaded(Step& a, AdamFactors<float>& adam) {
+  static_assert(sizeof(Scalars) <= kBlock);
+  __shared__ __align__(8) unsigned char bytes[sizeof(Scalars)];
+  if (threadIdx.x < sizeof bytes) bytes[threadIdx.x] = reinterpret_cast<const unsigned char*>(a.uploaded)[threadIdx.x];
+  __syncthreads();
+  const Scalars& scalars = *reinterpret_cast<const Scalars*>(bytes);
+  a.options = scalars.options, adam = scalars.adam;
+}
+
 __global__ void sgd_step_v1_kernel(Step a, AdamFactors<float> adam) {
+  if (a.uploaded) read_uploaded(a, adam);
   const int64_t i = int64_t{blockIdx.x} * kBlock + threadIdx.x;
   if (i >= a.table.size) return;
   const Range range = range_of(a.table, i);
@@ -94,6 +105,7 @@ __global__ void sgd_step_v1_kernel(Step a, AdamFactors<float> adam) {
 }
 
 __global__ void sgd_step_v2_kernel(Step a, AdamFactors<float> adam) {
+  if (a.uploaded) read_uploaded(a, adam);
   const Chunk chunk = a.table.chunks[blockIdx.x];
   const Range range = a.table.ranges[chunk.range];
   const int quad = static_cast<int>(threadIdx.x);

@@ -60,6 +60,13 @@ struct AdamFactors {
   T momentum, share, second_momentum, second_share, scale, epsilon;
 };
 
+/// The options, as a kernel reads them from device memory.
+struct Scalars {
+  explicit Scalars(const Options& o) : options(o), adam(o) {}
+  Options options;
+  AdamFactors<float> adam;
+};
+
 /// A tensor of the layout, as a kernel reads it.
 struct Range {
   int64_t begin, end;  ///< the tensor
@@ -108,6 +115,7 @@ struct BasicStep {
   bool update_momentum;
   T* second_moment = nullptr;  ///< non-null selects Adam
   bool update_second_moment = true;
+  const Scalars* uploaded = nullptr;  ///< device memory that replaces `options`, so that one CUDA graph serves every learning rate
 
   bool uses_momentum() const { return second_moment || (momentum && static_cast<float>(options.momentum) != 0); }
   int64_t bytes_read() const {

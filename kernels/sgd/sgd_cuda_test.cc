@@ -78,9 +78,13 @@ void expect_reference(const device::Version<Step>& version, const Layout& layout
   device::copy_to_device(momentum.data(), in.momentum.data(), 4 * layout.size(), nullptr);
   device::copy_to_device(second.data(), in.second.data(), 4 * layout.size(), nullptr);
   if (is_in_place) device::copy_to_device(out.data(), in.x.data(), 4 * layout.size(), nullptr);
-  run_version(version, "sgd",
-              Step{on_device.table(), options, is_in_place ? out.data() : x.data(), gradient.data(),
-                   has_momentum ? momentum.data() : nullptr, out.data(), updates, is_adam ? second.data() : nullptr, updates_second});
+  Step step{on_device.table(), options, is_in_place ? out.data() : x.data(), gradient.data(), has_momentum ? momentum.data() : nullptr,
+            out.data(),        updates, is_adam ? second.data() : nullptr,   updates_second};
+  const Scalars scalars(options);
+  device::Array<Scalars> uploaded(1);
+  device::copy_to_device(uploaded.data(), &scalars, sizeof scalars, nullptr);
+  if (is_in_place) step.options = {}, step.uploaded = uploaded.data();  // half of the cases
+  run_version(version, "sgd", step);
   EXPECT_TRUE(same_bits(out.download(), want.x));
   const auto m = momentum.download(), v = second.download();
   EXPECT_EQ(std::memcmp(m.data(), want.momentum.data(), m.size() * sizeof(float)), 0) << "momentum, gaps included";

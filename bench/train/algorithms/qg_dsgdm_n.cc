@@ -44,8 +44,7 @@ struct QgDsgdmN : Algorithm {
   void take_adam(int i) {
     sgd::Options adam = ctx.optimizer();
     adam.dampened = has_local_first;
-    ctx.train(i, ctx.x(i), ctx.gradient());
-    ctx.step_of(adam, ctx.x(i), ctx.gradient(), half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
+    ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
   /// Updates the moments as if x_i, a model difference with norm `length`, were a gradient. The learning rate of 0 skips the step.

@@ -1,4 +1,4 @@
-// A network's construction and entry points. A training step enters at enqueue_gradient() and continues in network_passes.h.
+// A network's construction and entry points. A training step enters at enqueue_gradient(), or on a device at enqueue_step().
 #include "bench/train/models/network.h"
 
 #include <algorithm>
@@ -83,24 +83,38 @@ void BasicNetwork<T>::set_parameters(const T* parameters, Layers layers) {
 }
 
 template <class T>
-void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss) {
+void BasicNetwork<T>::begin_gradient(const T* parameters, int64_t samples, double& loss) {
+  REQUIRE(samples >= 1, "the batch size must be positive, got {}", samples);
+  losses_.at_least(samples);
+  loss = 0;
+  set_parameters(parameters, all());
+}
+
+template <class T>
+void BasicNetwork<T>::gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss,
+                                  sgd::BasicStep<T>* update) {
   allocate(count);
-  const LabelledImages<T> staged = stage(samples, first, count);
-  repeat(Work::gradient, all(), staged, gradient, {first, samples.count}, [&] {
+  const Job job{Work::gradient, all(), gradient, &loss, nullptr, update, first, samples.count};
+  run(job, samples.part(first, count, architecture_.shape(0)), [&](const LabelledImages<T>& staged) {
     forward_and_backward(staged, static_cast<double>(samples.count), all(), gradient, losses + first, loss);
     if (first == 0) zero_gaps(gradient);  // those of part_ are never written
   });
-  download_losses(all(), loss);
+}
+
+template <class T>
+bool BasicNetwork<T>::enqueue_step(const LabelledImages<T>& samples, T* gradient, sgd::BasicStep<T> update, double& loss) {
+  if (!transfers_ || (samples.count > architecture_.micro_batch && !architecture_.couples_samples())) return false;
+  BasicNetwork& network = on_stream();
+  network.begin_gradient(update.x, samples.count, loss);
+  network.gradient_of(samples, 0, samples.count, gradient, network.losses_.data(), loss, &update);
+  return true;
 }
 
 template <class T>
 void BasicNetwork<T>::enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss) {
   if (&on_stream() != this) return on_stream().enqueue_gradient(parameters, samples, gradient, loss);
   const int64_t n = samples.count;
-  REQUIRE(n >= 1, "the batch size must be positive, got {}", n);
-  losses_.at_least(n);
-  loss = 0;
-  set_parameters(parameters, all());
+  begin_gradient(parameters, n, loss);
   std::vector<double> loss_of(replicas_.size() + 1);
   in_parts(
       n, architecture_.couples_samples() ? n : architecture_.micro_batch,
@@ -120,8 +134,7 @@ const T* BasicNetwork<T>::forward_to(int cut, const T* parameters, const Labelle
   const Layers first{0, static_cast<std::size_t>(cut)};
   allocate(samples.count);
   set_parameters(parameters, first);
-  const LabelledImages<T> staged = stage(samples, 0, samples.count);
-  repeat(Work::forward_to, first, staged, nullptr, {}, [&] { forward(staged, first, /*is_evaluation=*/false); });
+  run({Work::forward_to, first}, samples, [&](const LabelledImages<T>& staged) { forward(staged, first, /*is_evaluation=*/false); });
   return activation(cut);
 }
 
@@ -134,10 +147,8 @@ const T* BasicNetwork<T>::learn_from(int cut, const T* parameters, const T* cros
   losses_.at_least(n);
   set_parameters(parameters, last);
   if (crossing != activation(cut)) backend_.copy(activation(cut), crossing, n * architecture_.shape(cut).size());
-  const LabelledImages<T> staged = stage(labels, 0, n);
-  repeat(Work::learn_from, last, staged, gradient, {},
-         [&] { forward_and_backward(staged, static_cast<double>(n), last, gradient, losses_.data(), loss); });
-  download_losses(last, loss);
+  run({Work::learn_from, last, gradient, &loss}, labels,
+      [&](const LabelledImages<T>& staged) { forward_and_backward(staged, static_cast<double>(n), last, gradient, losses_.data(), loss); });
   return slot(nodes_[last.begin - 1].output);
 }
 
@@ -147,8 +158,8 @@ void BasicNetwork<T>::backward_from(int cut, const T* cut_gradient, int64_t n, T
   T* const place = slot(nodes_[first.end - 1].output);
   if (cut_gradient != place) backend_.copy(place, cut_gradient, n * architecture_.shape(cut).size());
   double none = 0;
-  const LabelledImages<T> staged{n, nullptr, nullptr, nullptr};
-  repeat(Work::backward_from, first, staged, gradient, {}, [&] { backward(staged, 1, first, gradient, none); });
+  run({Work::backward_from, first, gradient}, {n, nullptr, nullptr, nullptr},
+      [&](const LabelledImages<T>& staged) { backward(staged, 1, first, gradient, none); });
 }
 
 template <class T>
@@ -166,6 +177,8 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
   if (&on_stream() != this) return on_stream().evaluate(parameters, n, images, labels);
   using Sums = softmax_cross_entropy::Evaluation;
   Sums total;
+  const LabelledImages<T> samples{n, images, labels, nullptr};
+  const Job job{Work::evaluation, all(), nullptr, &total.loss_sum, &total};
   std::vector<Sums> sums(replicas_.size() + 1);
   set_parameters(parameters, all());
   in_parts(
@@ -173,13 +186,11 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
       [&](int64_t thread, int64_t first, int64_t count) {
         BasicNetwork& network = on_thread(thread);
         network.allocate(count);
-        const LabelledImages<T> part = network.stage({n, images, labels, nullptr}, first, count);
-        Sums* const result = transfers_ ? results_.data() : &sums[static_cast<std::size_t>(thread)];
-        repeat(Work::evaluation, all(), part, nullptr, {}, [&] {
+        Sums* const result = transfers_ ? results_.data() + nodes_.size() - 1 : &sums[static_cast<std::size_t>(thread)];
+        run(job, samples.part(first, count, architecture_.shape(0)), [&](const LabelledImages<T>& part) {
           const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
           backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
         });
-        if (transfers_) transfers_->add_later(result, total.loss_sum, &total);
       },
       [&](int64_t, int64_t) {
         for (Sums& part : sums) total += std::exchange(part, {});
@@ -189,15 +200,24 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
 }
 
 template <class T>
-void BasicNetwork<T>::enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
+LabelledImages<T> BasicNetwork<T>::images_of(const Batch& batch) {
   REQUIRE(batch.samples && batch.labels, "a network needs images and labels; this batch of {} has none", batch.count);
   REQUIRE(!batch.changes || changes_images(), "a network on the host cannot augment its {} images", batch.count);
-  const std::vector<T> weights(batch.weights, batch.weights + (batch.weights ? batch.count : 0));
-  const LabelledImages<T> samples{batch.count,   reinterpret_cast<const uint8_t*>(batch.samples),
-                                  batch.labels,  batch.weights ? weights.data() : nullptr,
-                                  batch.changes, batch.change,
-                                  batch.worker,  batch.before};
-  enqueue_gradient(parameters, samples, gradient, loss);
+  weights_.assign(batch.weights, batch.weights + (batch.weights ? batch.count : 0));
+  return {batch.count,   reinterpret_cast<const uint8_t*>(batch.samples),
+          batch.labels,  batch.weights ? weights_.data() : nullptr,
+          batch.changes, batch.change,
+          batch.worker,  batch.before};
+}
+
+template <class T>
+void BasicNetwork<T>::enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
+  enqueue_gradient(parameters, images_of(batch), gradient, loss);
+}
+
+template <class T>
+bool BasicNetwork<T>::enqueue_step(const Batch& batch, T* gradient, const sgd::BasicStep<T>& update, double& loss) {
+  return enqueue_step(images_of(batch), gradient, update, loss);
 }
 
 template <class T>

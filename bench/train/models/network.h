@@ -39,6 +39,13 @@ struct LabelledImages {
   int64_t before = 0;
 
   int64_t image_bytes(const Shape& image) const { return changes ? change.bytes_in() : image.size(); }
+
+  /// Returns the n samples from `first` on.
+  LabelledImages part(int64_t first, int64_t n, const Shape& image) const {
+    const auto from = [](auto* array, int64_t offset) { return array ? array + offset : nullptr; };
+    return {
+        n, images + first * image_bytes(image), labels + first, from(weights, first), from(changes, first), change, worker, before + first};
+  }
 };
 
 template <class T>
@@ -83,11 +90,14 @@ class BasicNetwork : public Task<T> {
                            T* losses);
   /// The asynchronous form. `loss` is valid after settle() and must live until then. The samples may be reused immediately.
   void enqueue_gradient(const T* parameters, const LabelledImages<T>& samples, T* gradient, double& loss);
+  /// See Task::enqueue_step(). Returns false on the host, and for more than one micro-batch.
+  bool enqueue_step(const LabelledImages<T>& samples, T* gradient, sgd::BasicStep<T> update, double& loss);
   void settle() override;
 
   // The Task interface forwards to the overloads on images.
   double loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) override;
   void enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) override;
+  bool enqueue_step(const Batch& batch, T* gradient, const sgd::BasicStep<T>& update, double& loss) override;
   Evaluation evaluate(const T* parameters, const Batch& samples) override;
 
   // Split learning (Architecture::cut) takes three calls per batch, without micro-batches. No other call may come between them. Each
@@ -122,14 +132,21 @@ class BasicNetwork : public Task<T> {
   Layers all() const { return {0, nodes_.size()}; }
   void set_parameters(const T* parameters, Layers layers);
   const T* forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation);
-  LabelledImages<T> stage(const LabelledImages<T>& samples, int64_t first, int64_t count);
+  LabelledImages<T> images_of(const Batch& batch);
   LayerCall<T> layer_call(std::size_t layer, int64_t first, int64_t count);
   void add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss);
-  void download_losses(Layers layers, double& loss);
   enum class Work { gradient, evaluation, forward_to, learn_from, backward_from };
+  struct Job {
+    Work kind;
+    Layers layers;
+    const T* gradient = nullptr;
+    double* loss = nullptr;  // a device adds its results to these two
+    softmax_cross_entropy::Evaluation* counts = nullptr;
+    sgd::BasicStep<T>* update = nullptr;  // only on a device
+    int64_t first = 0, batch = 0;         // of a gradient: the micro-batch's first sample, and the size of the whole batch
+  };
   template <class Action>
-  void repeat(Work kind, Layers layers, const LabelledImages<T>& staged, const T* gradient, std::initializer_list<int64_t> sizes,
-              Action work);
+  void run(Job job, LabelledImages<T> samples, Action work);
   void after_layer() {
     if (!transfers_ || !memory().queue().is_capturing()) this->between_layers();
   }
@@ -139,7 +156,9 @@ class BasicNetwork : public Task<T> {
   int64_t classes() const { return architecture_.shape(architecture_.activations() - 1).size(); }
   void forward_and_backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, T* losses, double& loss);
   void backward(const LabelledImages<T>& staged, double normaliser, Layers layers, T* gradient, double& loss);
-  void gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss);
+  void gradient_of(const LabelledImages<T>& samples, int64_t first, int64_t count, T* gradient, T* losses, double& loss,
+                   sgd::BasicStep<T>* update = nullptr);
+  void begin_gradient(const T* parameters, int64_t samples, double& loss);
   void add_parts(int64_t first, int64_t count, int64_t begin, int64_t end, T* gradient);
   BasicNetwork& on_thread(int64_t thread) { return thread == 0 ? *this : *replicas_[static_cast<std::size_t>(thread - 1)]; }
   template <class Action>
@@ -155,7 +174,7 @@ class BasicNetwork : public Task<T> {
   InputTransform transform_;
   Backend backend_;
   std::unique_ptr<DeviceTransfers<T>> transfers_;                                                   // null on the host
-  Buffer<softmax_cross_entropy::Evaluation> results_{memory(), std::ssize(architecture_.nodes())};  // [node]: a classifier's output
+  Buffer<softmax_cross_entropy::Evaluation> results_{memory(), std::ssize(architecture_.nodes())};  // [node]; 0 except for classifiers
   Buffer<T> mean_, scale_;
   std::vector<Node> nodes_;
   std::vector<Buffer<T>> activations_;
@@ -163,6 +182,7 @@ class BasicNetwork : public Task<T> {
   std::vector<int64_t> slot_sizes_;                      // elements per sample
   int64_t capacity_ = 0;                                 // samples that fit
   Buffer<T> losses_, auxiliary_losses_;                  // [samples]; the auxiliary ones are never read
+  std::vector<T> weights_;                               // of the latest Batch
   Buffer<T> part_;                                       // the gradient of a micro-batch, until it is added
   std::vector<std::unique_ptr<BasicNetwork>> replicas_;  // one per additional thread
   const std::size_t stream_ = memory().on_device() ? memory().queue().turn() : 0;

@@ -7,47 +7,44 @@
 namespace skewbench::train {
 
 template <class T>
-LabelledImages<T> BasicNetwork<T>::stage(const LabelledImages<T>& samples, int64_t first, int64_t count) {
-  const Shape& image = architecture_.shape(0);
-  LabelledImages<T> part = samples;
-  part.count = count;
-  part.before += first;
-  part.images += first * samples.image_bytes(image);
-  part.labels += first;
-  if (part.weights) part.weights += first;
-  if (part.changes) part.changes += first;
-  if (transfers_) {
-    softmax_cross_entropy::check(count, classes(), part.labels);
-    transfers_->upload(part, image);
-  }
-  return part;
-}
-
-template <class T>
 void BasicNetwork<T>::settle() {
   if (transfers_) transfers_->settle();
   for (const auto& other : on_other_streams_) other.second->settle();
 }
 
-template <class T>
-void BasicNetwork<T>::download_losses(Layers layers, double& loss) {
-  for (std::size_t i = layers.end; transfers_ && i-- > layers.begin;)
-    if (i + 1 == nodes_.size() || nodes_[i].node.loss_weight > 0) transfers_->add_later(results_.data() + i, loss, nullptr);
-}
-
-/// Runs work() as a routine on a device. It may depend only on the other arguments and the layers' parameters.
+/// Calls work(samples) with the samples in the backend's memory. On a device, the upload, work(), the update and the download form one
+/// routine, so work() may depend only on the job, the samples and the layers' parameters.
 template <class T>
 template <class Action>
-void BasicNetwork<T>::repeat(Work kind, Layers layers, const LabelledImages<T>& staged, const T* gradient,
-                             std::initializer_list<int64_t> sizes, Action work) {
-  if (!transfers_) return work();
-  device::RoutineKey key{sizes, {nodes_[layers.begin].parameters, gradient, staged.weights, staged.changes}};
-  key.sizes.insert(key.sizes.end(), {static_cast<int64_t>(kind), static_cast<int64_t>(layers.end - layers.begin), staged.count,
-                                     architecture_.micro_batch, staged.change.from_h, staged.change.from_w});
-  if (kind != Work::gradient) return routines_.run(memory().queue(), key, work);
+void BasicNetwork<T>::run(Job job, LabelledImages<T> samples, Action work) {
+  if (!transfers_) return work(samples);
+  if (samples.labels) softmax_cross_entropy::check(samples.count, classes(), samples.labels);
+  const std::size_t layers = job.layers.end - job.layers.begin, results = !job.loss ? 0 : job.kind == Work::evaluation ? 1 : layers;
+  transfers_->stage(samples, architecture_.shape(0), job.update, {results_.data() + job.layers.end - results, results});
+  const auto routine = [&] {
+    transfers_->upload();
+    work(samples);
+    if (job.update) backend_.run(*job.update);
+    transfers_->download();
+  };
+
+  device::RoutineKey key{
+      {static_cast<int64_t>(job.kind), static_cast<int64_t>(layers), job.first, job.batch, architecture_.micro_batch, samples.count,
+       samples.weights != nullptr, samples.changes != nullptr, samples.change.from_h, samples.change.from_w},
+      {nodes_[job.layers.begin].parameters, job.gradient}};
+  if (const sgd::BasicStep<T>* update = job.update) {
+    key.sizes.insert(key.sizes.end(), {update->update_momentum, update->update_second_moment});
+    key.arrays.insert(key.arrays.end(), {update->table.ranges, update->x_out, update->momentum, update->second_moment});
+  }
   if (std::ranges::any_of(nodes_, [](const Node& node) { return node.layer->depends_on_position(); }))
-    key.values = {staged.worker, staged.before};
-  if (routines_.replay(memory().queue(), key, work)) this->between_layers();
+    key.values = {samples.worker, samples.before};
+  transfers_->add_to(key);
+
+  bool was_graph = false;
+  if (job.kind == Work::gradient) was_graph = routines_.replay(memory().queue(), key, routine);
+  else routines_.run(memory().queue(), key, routine);
+  transfers_->add_later(job.loss, job.counts);
+  if (was_graph) this->between_layers();
 }
 
 /// Returns the copy of the network that belongs to the queue's current stream.

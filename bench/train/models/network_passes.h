@@ -80,7 +80,7 @@ void BasicNetwork<T>::add(int64_t count, const T* term, T* sum) const {
   backend_.run(elementwise::BasicAdd<T>{count, sum, term, sum});
 }
 
-/// The training loss. Adds it to `loss` (on a device, download_losses() does) and writes the gradient of the classifier's logits.
+/// The training loss. Adds it to `loss` (on a device, settle() does) and writes the gradient of the classifier's logits.
 template <class T>
 void BasicNetwork<T>::add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss) {
   double* const sum = &results_.data()[&classifier - nodes_.data()].loss_sum;

@@ -16,15 +16,15 @@ using namespace network_cases;
 constexpr Shape kSmall{8, 8, 3}, kCifar{32, 32, 3};
 
 struct StepCounts {
-  uint64_t operations = 0;  // kernels, copies and fills
+  uint64_t operations = 0;  // kernels, copies, fills and graph launches
   uint64_t distinct_bytes = 0, requested_bytes = 0;
 };
 
-/// Counts a worker's second step without a graph, from the upload of an augmented, weighted batch to the update with momentum. The first
-/// step allocates. Bytes are counted only if the kernels are executed.
-StepCounts count_step(const Case& c, int64_t n, bool executes = false) {
+/// Counts a worker's second step, from the upload of an augmented, weighted batch to the update with momentum. The first step allocates.
+/// Bytes are counted only if the kernels are executed.
+StepCounts count_step(const Case& c, int64_t n, bool executes = false, bool uses_graphs = false) {
   device::Queue queue;
-  queue.use_graphs(false);
+  queue.use_graphs(uses_graphs);
   Network network(architecture_of(c), transform_of(c), queue);
   const Memory memory = network.memory();
   const int64_t size = network.layout().size();
@@ -46,8 +46,8 @@ StepCounts count_step(const Case& c, int64_t n, bool executes = false) {
     cuda_on_cpu::stream_operations = 0;
     counts = {};
     double loss = 0;
-    network.enqueue_gradient(x.data(), batch, gradient.data(), loss);
-    device::run(memory, sgd::Step{layout.table(), {}, x.data(), gradient.data(), momentum.data(), x.data(), true});
+    const sgd::Step update{layout.table(), {}, x.data(), gradient.data(), momentum.data(), x.data(), true};
+    EXPECT_TRUE(network.enqueue_step(batch, gradient.data(), update, loss));
     network.settle();
   }
   counts.operations = cuda_on_cpu::stream_operations;
@@ -89,10 +89,14 @@ TEST_F(StepCountsCuda, ResNet20TakesAtMost120OperationsAtAnySize) {
   EXPECT_EQ(count_step({"resnet20", "group", kSmall}, 2).operations, operations);
 }
 
+TEST_F(StepCountsCuda, ResNet20TakesOneOperationWithItsGraph) {
+  EXPECT_EQ(count_step({"resnet20", "group", kCifar}, 32, /*executes=*/false, /*uses_graphs=*/true).operations, 1u);
+}
+
 TEST_F(StepCountsCuda, OtherNormsAndLeNet) {
-  EXPECT_EQ(count_step({"resnet20", "evo_norm", kCifar}, 32).operations, 156u);
-  EXPECT_EQ(count_step({"resnet20", "batch", kCifar}, 32).operations, 204u);
-  EXPECT_EQ(count_step({"lenet", "group", kCifar}, 32).operations, 34u);
+  EXPECT_EQ(count_step({"resnet20", "evo_norm", kCifar}, 32).operations, 153u);
+  EXPECT_EQ(count_step({"resnet20", "batch", kCifar}, 32).operations, 201u);
+  EXPECT_EQ(count_step({"lenet", "group", kCifar}, 32).operations, 31u);
 }
 
 // Distinct bytes count once per launch, as with a perfect cache. Requested bytes count every access, as with none.

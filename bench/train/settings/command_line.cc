@@ -26,7 +26,7 @@ const OptionGroup kExecution = {
     "Execution (not part of the case)",
     {{"data", "", "Folder with the dataset and the files that options refer to."},
      {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with --task."},
-     {"cuda-graph", "on", "Launch a worker's gradient as one CUDA graph: on | off. Results do not depend on it."},
+     {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
      {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},

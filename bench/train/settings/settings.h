@@ -46,7 +46,7 @@ struct Settings {
   partitions::Augmentation augmentation;
   bool trajectory = false;
   bool preflight = false;           ///< not part of the case
-  bool cuda_graph = true;           ///< a gradient is one graph launch; not part of the case
+  bool cuda_graph = true;           ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;  ///< at most; not part of the case
   int threads = 1;                  ///< compute threads per rank on the host; not part of the case
   std::string warning{};            ///< why the method is unsound; usually empty

@@ -16,7 +16,7 @@ namespace skewbench::train {
 namespace {
 
 constexpr double kRepetitionSeconds = 0.1;
-constexpr int kWarmUps = 2;  // the first step chooses versions, and the second captures graphs
+constexpr int kWarmUps = 3;  // the first step chooses versions, and the next two capture graphs
 
 // Relative errors of a whole batch's gradient. Rounding flips some ReLUs, so the error is about the square root of the rounding error.
 constexpr double kFloatTolerance = 0.02, kTf32Tolerance = 0.25;
@@ -48,7 +48,7 @@ class DeviceRun {
     ctx_.memory().wait();
     const double start = now();
     for (int64_t step = 0; step < steps; ++step) {
-      if (is_alone) gradient(), update();
+      if (is_alone) ctx_.train_and_step(0, ctx_.optimizer(), ctx_.x(0), {momentum_(0)});
       else trainer_.step(0);
     }
     ctx_.memory().wait();

@@ -13,6 +13,7 @@
 #include "kernels/augment/augment.h"
 #include "kernels/base/layout.h"
 #include "kernels/device/memory.h"
+#include "kernels/sgd/sgd.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 namespace skewbench::train {
@@ -76,6 +77,9 @@ class Task {
   virtual void enqueue_gradient(const T* parameters, const Batch& batch, T* gradient, double& loss) {
     loss = loss_and_gradient(parameters, batch, gradient);
   }
+  /// The same at update.x, followed by the update, whose gradient must be `gradient`. Both can then be one CUDA graph. A task that cannot
+  /// combine them does nothing and returns false.
+  virtual bool enqueue_step(const Batch&, T* /*gradient*/, const sgd::BasicStep<T>& /*update*/, double& /*loss*/) { return false; }
   virtual void settle() {}
 
   /// Returns sums over all samples, using the running statistics in `parameters`. The task chooses the batch size.
