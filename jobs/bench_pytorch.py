@@ -77,7 +77,7 @@ def take_turns(model, bench, python, options):
         def turn(counts):
             return {name: side.ask(f"{counts[name]} {variant}") for name, (side, variant) in sides.items()}
 
-        turn(dict.fromkeys(sides, 2))  # warm-up, which creates plans and graphs
+        turn(dict.fromkeys(sides, 3))  # warm-up: one step creates plans, and the next two capture graphs
         counts = {name: max(1, round(TURN_SECONDS / seconds)) for name, seconds in turn(dict.fromkeys(sides, 1)).items()}
         return network, [turn(counts) for _ in range(options.repetitions)]
 
