@@ -41,6 +41,11 @@ class LinesTest(ExampleRuns):
         for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
             self.assertAlmostEqual(claims.number_of(case.run, metric), claims.number_of(run, metric), msg=metric)
 
+    def test_a_line_of_a_star_keeps_both_directions(self):
+        run = self.run_of()
+        run.topology["name"], run.rows["payload_bytes"][-1] = "star", (300, 20)
+        self.assertEqual(campaign_lines.run_of(campaign_lines.line_of(run)).payload_up_and_down()[-1].tolist(), [20, 300])
+
     def test_saving_adds_each_run_once(self):
         files = [self.write(ACCURACY, {"skew": skew}) for skew in ("iid", "label:100")]
         for chosen in (files[:1], files):

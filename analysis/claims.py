@@ -59,6 +59,7 @@ class Effect:
     low: float = math.nan
     high: float = math.nan
     reason: str = ""
+    variant: str = ""  # names the variant of the rival, if there are several
 
 
 def interval(values):
@@ -97,10 +98,11 @@ class Finding:
         self.name = f"{table['metric']}@{table['target']:g}" if "target" in table else table["metric"]
         own, rivals = _as_list(table["of"]), _as_list(table.get("over", table.get("minus", [])))
         self.signs = np.array([1] * len(own) + [-1] * len(rivals))
-        # One comparison per value of `each`. It is a list of terms, and a term is {seed: cases whose minimum counts}.
-        self.comparisons = [[self._choose(options, cases) for options in own + [rival | variant for rival in rivals]]
-                            for variant in sweep_file.combinations(table.get("each", {}))]
-        terms = [term for comparison in self.comparisons for term in comparison]
+        # One comparison per variant of the rival. It is a list of terms, and a term is {seed: cases whose minimum counts}.
+        self.comparisons = {"".join(f", rival's {name} {value}" for name, value in variant.items()):
+                            [self._choose(options, cases) for options in own + [rival | variant for rival in rivals]]
+                            for variant in sweep_file.combinations(table.get("each", {}))}
+        terms = [term for comparison in self.comparisons.values() for term in comparison]
         if len(set(map(frozenset, terms))) > 1:
             raise sweep_file.SweepError(f"{where}: its cases do not have the same seeds, and cannot be paired")
         self.seeds = {seed: [case for term in terms for case in term[seed]] for seed in terms[0]}
@@ -132,7 +134,8 @@ class Finding:
         def numbers(terms, name):
             return np.array([[np.min([number_of(runs[case.text], name) for case in term[seed]]) for seed in seeds] for term in terms])
 
-        effects = [self._effect(numbers(terms, self.name), numbers(terms, self.table["metric"])) for terms in self.comparisons]
+        effects = [replace(self._effect(numbers(terms, self.name), numbers(terms, self.table["metric"])), variant=variant)
+                   for variant, terms in self.comparisons.items()]
         worst = max(effects, key=lambda effect: (VERDICTS.index(effect.verdict), -effect.middle if self.is_above else effect.middle))
         return worst if len(seeds) == len(self.seeds) else replace(worst, verdict=UNDECIDED)
 
@@ -163,7 +166,7 @@ class Finding:
         until = f" until {target}{' %' if float(target) >= 1 else ''}" if target else ""
         what = METRICS.get(metric, (metric.replace("_", " "),))[0] + until
         shown = effect.reason or f"{' '.join(parts)[2:] + ' = ' if parts[1:] else ''}{middle} ({low} to {high})"
-        return f"{what}: {shown}, claimed {'above' if self.is_above else 'below'} {self.margin:g}"
+        return f"{what}{effect.variant}: {shown}, claimed {'above' if self.is_above else 'below'} {self.margin:g}"
 
     def scope(self, effect):
         """Returns the runs behind a verdict, such as "fashion_mnist, mlp, 16 workers, 1200 steps, only 4 of 10 seeds"."""

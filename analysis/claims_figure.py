@@ -4,6 +4,7 @@ from analysis import claims
 from analysis.figure_style import QUIET, STYLE, log_ticks, plt
 
 COLOURS = {claims.SEEN: "#00764f", claims.NOT_SEEN: "#b3261e", claims.UNDECIDED: "#8a6100"}
+POINTS = (-50, -20, -10, -5, -2, 0, 2, 5, 10, 20, 50)
 ROW = 0.4  # inches
 
 
@@ -35,6 +36,9 @@ def _draw_panel(axis, panel):
     low, high = min(ends), max(ends)
     space = 0.05 * (high - low)
     limits = (low / 1.15, high * 1.15) if is_ratio else (min(low, 0) - space, high + space)
+    if panel[0][0].table["metric"] in claims.ACCURACIES and not is_ratio:  # effects of 1 and of 50 points share the axis
+        axis.set_xscale("symlog", linthresh=2, linscale=0.5)
+        axis.set(xticks=POINTS, xticklabels=POINTS, xlabel=f"{axis.get_xlabel()}; logarithmic beyond ±2")
     axis.set_xlim(limits)
     for place, (finding, effect) in enumerate(panel):
         colour = COLOURS[effect.verdict]
@@ -44,7 +48,7 @@ def _draw_panel(axis, panel):
         axis.plot([effect.middle], [place], color=colour, marker="o", markersize=5.5,
                   markerfacecolor=colour if effect.seeds == len(finding.seeds) else "white")
         for x, y, text, more in ((-0.02, -0.18, finding.sentence, {"ha": "right"}),
-                                 (-0.02, 0.2, finding.scope(effect), {"ha": "right", "color": QUIET, "fontsize": 8}),
+                                 (-0.02, 0.2, finding.scope(effect), {"ha": "right", "alpha": 0.75, "fontsize": 8}),
                                  (0.02, 0, effect.reason, {"color": colour}),
                                  (1.02, 0, effect.verdict, {"color": colour, "weight": "bold"})):
             axis.annotate(text, (x, place + y), xycoords=("axes fraction", "data"), va="center", **{"fontsize": 9, **more})

@@ -93,6 +93,7 @@ class FindingTest(unittest.TestCase):
                           ((80, 80, 80, 80, 10), ("UNDECIDED", 14))]:
             effect = self.judge((80,) * 5, (70,) * 5, c, minus={}, each={"algorithm": ["b", "c"]})[1]
             self.assertEqual((effect.verdict, effect.middle), wanted)
+        self.assertEqual(effect.variant, ", rival's algorithm c")
 
     def test_missing_or_nan_values_are_undecided(self):
         effect = self.judge((80, 80, math.nan, 80, 80), (10,) * 5)[1]
