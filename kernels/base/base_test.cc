@@ -57,6 +57,17 @@ TEST(Random, StreamsDependOnEveryPartOfTheKey) {
   EXPECT_NE(base, first(1, 2, 3, Purpose::fault));
 }
 
+// Another number gives other draws, and committed results no longer repeat: see results/summaries/skewscout.md.
+TEST(Random, PurposesKeepTheirNumbers) {
+  using enum Purpose;
+  uint32_t number = 0;
+  for (const Purpose purpose :
+       {initial_parameters, partition,      sample_order, augmentation, evaluation_subset, synthetic_data, codec,     fault,      probe,
+        worker_sample,      gradient_noise, sample_time,  latency,      bandwidth,         stream,         injection, travelling, control,
+        importance,         feature_noise,  dropout,      anchors})
+    EXPECT_EQ(static_cast<uint32_t>(purpose), ++number);
+}
+
 TEST(Random, MomentsOfTheDistributions) {
   constexpr int kDraws = 100000;
   Random random(7, 0, 0, Purpose::probe);
