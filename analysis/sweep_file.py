@@ -218,7 +218,8 @@ def combinations(grid):
     return [dict(zip(grid, values)) for values in itertools.product(*axes)]
 
 
-def _owner(choice, tune):
+def owner_of(choice, tune):
+    """Returns the key of a [[grid]] combination in the rates file."""
     return " ".join(f"{name}={choice[name]}" for name in sorted(choice) if name not in LAUNCH and (name != "seed" or "seed" not in tune))
 
 
@@ -226,7 +227,7 @@ def stated_cases(path):
     """Returns the options that a sweep file states for each case, with the rates tuned so far. It needs no driver and no data."""
     table, rates = load(path), Path(path).with_suffix(".rates.toml")
     tuned = {owner: {"lr": rate} for owner, rate in read_toml(rates).items()} if "tune" in table and rates.exists() else {}
-    return [{**table.get("defaults", {}), **choice, **tuned.get(_owner(choice, table.get("tune", {})), {})}
+    return [{**table.get("defaults", {}), **choice, **tuned.get(owner_of(choice, table.get("tune", {})), {})}
             for grid in table["grid"] for choice in combinations(grid)]
 
 
@@ -291,7 +292,7 @@ class SweepFile:
         LAUNCH, and except for the seed if tuning has its own."""
         if "tune" not in self.table or "lr" in choice or "lr" in self.overrides:
             return None
-        return _owner(choice, self.tune)
+        return owner_of(choice, self.tune)
 
     def owners(self):
         """Returns {key: a choice with that key}, in the order of the cases."""
