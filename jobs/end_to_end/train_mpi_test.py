@@ -41,3 +41,11 @@ class Libraries(RunTest):
         self.assertRegex(output, r"(?m)^train: the launcher started 2 processes \(\w+\), but MPI sees one: it belongs to another MPI")
         self.assertNotEqual(process.returncode, 0)
         self.assertEqual(output.count("train:"), 1)
+
+    def test_a_late_rank_0_still_reports_a_wrong_option(self):
+        late = ("sh", "-c", '[ "$OMPI_COMM_WORLD_RANK$PMI_RANK" != 0 ] || sleep 0.3; exec "$0" "$@"', str(TRAIN))
+        no_grace = launch.environment() | {"OMPI_MCA_odls_base_sigkill_timeout": "0"}  # makes Open MPI 4 kill at once
+        process = self.start({"no-such-option": "1"}, 2, self.folder / "x.h5", late, env=no_grace)
+        output, _ = process.communicate(timeout=SECONDS)
+        self.assertRegex(output, r"(?m)^train: .*no-such-option")
+        self.assertNotEqual(process.returncode, 0)
