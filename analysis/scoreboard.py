@@ -94,10 +94,10 @@ def _why_off(results):
 
 def _why_undecided(results):
     def reason(result):
-        if result.worst.reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.ALL_PAIRED):
-            return "the paper's own seeds vary too much"
-        text = verdict.REASONS.get(result.worst.reason, "there is no number to compare")
-        return text + " ({methods})" * (result.worst.reason == verdict.MISSED)
+        key = result.worst.reason
+        text = verdict.REASONS.get(verdict.AT_MARGIN if key == verdict.ALL_PAIRED else key, "there is no number to compare")
+        rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.reason == key)
+        return text + f" at {rates} ({{methods}})" * (key == verdict.MISSED)
 
     shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
     return _explain(results, reason) + [f"{shifted} of the {len(results)} do differ, but perhaps by less than that margin"] * bool(shifted)

@@ -72,6 +72,12 @@ class ScoreboardTest(unittest.TestCase):
             result = scoreboard.Result(None, None, {"same": verdict.Outcome(same), "own": verdict.Outcome(own)})
             self.assertEqual(result.worst.verdict, wanted)
 
+    def test_each_undecided_result_names_its_own_reason(self):
+        cell, wide = cell_of("relaysum-figure2", "SGP", "12"), verdict.Outcome("UNDECIDED", reason=verdict.TOO_WIDE)
+        results = [scoreboard.Result(None, cell, {"same": verdict.Outcome("UNDECIDED", reason=reason), "own": wide})
+                   for reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.MISSED)]
+        self.assertRegex("; ".join(scoreboard._why_undecided(results)), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP")
+
     def test_without_runs_nothing_has_a_verdict(self):
         board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
         self.assertEqual([row[1:] for row in board.brief().rows], [[0, 0, 0, len(board.results)]])
