@@ -132,7 +132,7 @@ def main(arguments=None):
     parser.add_argument("--check", action="store_true", help="report stale text instead of rewriting it")
     parser.add_argument("--root", type=Path, default=ROOT, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
-    if absent := [str(page) for page in options.pages if not page.is_file()]:
+    if absent := [str(page) for page in options.pages if page.suffix != ".md" or not page.is_file()]:
         parser.error(f"there is no page {', '.join(absent)}")
     patterns = ("README.md", "results/*.md", *(f"{folder}/**/*.md" for folder in FOLDERS))
     pages = [page.resolve() for page in options.pages] or sorted(page for pattern in patterns for page in options.root.glob(pattern))

@@ -41,6 +41,8 @@ def main(arguments=None):
     parser.add_argument("--build", default="build", type=lambda text: Path(text).resolve(), help="the build folder [build]")
     parser.add_argument("--data", help="the folder of the datasets")
     options = parser.parse_args(arguments)
+    if not Path(options.file).is_file():
+        parser.error(f"there is no file {options.file}")
     try:
         lines = dict(enumerate(campaign_lines.read(options.file), 2))
         if not (line := lines.get(options.line)):
