@@ -154,7 +154,8 @@ class Finding:
         found = interval(self.signs @ scaled)
         middle, low, high = map(math.exp, found) if self.is_ratio else found
         beyond, short = (low > self.margin, high < self.margin) if self.is_above else (high < self.margin, low > self.margin)
-        return Effect(SEEN if beyond else NOT_SEEN if short else UNDECIDED, seeds, means, middle, low, high)
+        # The cost of a run that missed its target is a lower bound, which can support a finding but not refute it.
+        return Effect(SEEN if beyond else NOT_SEEN if short and not never.any() else UNDECIDED, seeds, means, middle, low, high)
 
     def text(self, effect):
         """Formats an effect, such as "accuracy in %: 81.20 - 75.10 = 6.10 (4.90 to 7.30), claimed above 2"."""
@@ -242,9 +243,11 @@ def tally(found, runs):
 def files(folder, names):
     """Returns the paths of the named claim files in a folder, or of all if `names` is empty. Raises sweep_file.SweepError."""
     known = {path.stem: path for path in sorted(Path(folder).glob("*.toml")) if not path.name.endswith(".rates.toml")}
+    if not known:
+        raise sweep_file.SweepError(f"there is no claim file in {folder}")
     if unknown := set(names) - set(known):
         raise sweep_file.SweepError(f"unknown claim '{min(unknown)}'; known: {', '.join(known)}")
-    return [known[name] for name in names or known]
+    return [known[name] for name in dict.fromkeys(names or known)]
 
 
 def load(paths, cases_of):

@@ -111,6 +111,7 @@ class FindingTest(unittest.TestCase):
         effect = self.judge(never, cheap, **ratio)[1]
         self.assertEqual((effect.verdict, effect.reason), ("NOT SEEN", "the target is not reached on 1 of 5 seeds"))
         self.assertEqual(self.judge(never, never, **ratio)[1].verdict, "UNDECIDED")
+        self.assertEqual(self.judge((8e6,) * 5, (math.inf,) * 5, **ratio)[1].verdict, "UNDECIDED")  # the rival's cost is only a bound
 
     def test_invalid_findings_are_rejected(self):
         for more, sentence in [({"abvoe": 1}, "unknown key 'abvoe'"), ({"below": 1}, "either 'above' or 'below'"), ({"of": None}, "needs"),
