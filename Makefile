@@ -189,6 +189,12 @@ compare: venv ## the same for RUNS="a.h5 b.h5 folder", into OUT=DIR
 scoreboard: venv ## published results that agree, are off or are undecided
 	$(PYTHON) -m analysis.scoreboard
 
+.PHONY: lost
+lost: venv ## accuracy lost against exact averaging, by skew
+	$(PYTHON) -m analysis.accuracy_lost steps && echo
+	$(PYTHON) -m analysis.accuracy_lost bytes
+	$(PYTHON) -m analysis.accuracy_lost --figure results/summaries/accuracy_lost.svg
+
 tables: venv ## list the published tables and what each costs
 	$(PYTHON) -m analysis.papers
 

@@ -142,8 +142,8 @@ def draw(settings, path, metric="accuracy"):
     with figure_style.plt.rc_context(figure_style.STYLE):
         figure, axes, _ = figure_style.panels(4, "skew (α: Dirichlet)", width=3.1, height=2.2, sharey=True)
         axes[0].set_yscale("symlog", linthresh=1, linscale=0.5)
-        axes[0].set_ylim(-0.5, 60)
-        figure_style.fixed_ticks(axes[0].yaxis, [0, 1, 2, 5, 10, 20, 50])
+        figure_style.fixed_ticks(axes[0].yaxis, [-10, -1, 0, 1, 2, 5, 10, 20, 50])
+        labels = {}
         for axis, (is_sparse, equal) in zip(axes, ((row, column) for row in (True, False) for column in ("steps", "bytes"))):
             chosen, ends = choose(settings, equal), []
             exact = chosen[REFERENCE]
@@ -157,11 +157,13 @@ def draw(settings, path, metric="accuracy"):
             axis.set_xticks(range(len(exact)), list(map(_short, exact)))
             axis.tick_params(labelbottom=True)
             if equal == "steps":
-                axis.set(title=f"{'Ring' if is_sparse else 'Other graphs'}, equal steps ({next(iter(exact.values())).steps:,})",
+                axis.set(title=f"{'Ring or chain' if is_sparse else 'Other graphs'}, equal steps ({next(iter(exact.values())).steps:,})",
                          ylabel="points lost (log scale above 1)")
             else:
                 axis.set_title(f"Equal bytes (at most {max(map(megabytes, chosen.values())):.0f} MB a worker)")
-                figure_style.name_lines(axis, [end for end in ends if not math.isnan(end[1])])
+                labels[axis] = [end for end in ends if not math.isnan(end[1])]
+        for axis, ends in labels.items():  # only now is the shared scale settled
+            figure_style.name_lines(axis, ends)
         figure.text(0, 1.09, f"Accuracy lost against all-reduce by the {METRICS[metric]}: {_set_up(chosen)}, 95 % bands", fontsize=10.5)
         figure.savefig(path, metadata={"Date": None} if str(path).endswith(".svg") else None)
         figure_style.plt.close(figure)

@@ -133,7 +133,7 @@ class Scoreboard:
             begun[f"all others, mostly on {collections.Counter(result.data for result in rest).most_common(1)[0][0]}"] = rest
         margins = " or ".join(dict.fromkeys(f"{reproduction.margin_text(result.cell)} of {_measure(result.cell)}" for result in self.run))
         verdicts = _grouped(self.results, lambda result: result.worst.verdict)
-        reasons = {AGREES: lambda _: [f"ours matches within a margin of {margins}, with 95 % confidence"],
+        reasons = {AGREES: lambda results: [f"ours is within a margin of {margins}, with 95 % confidence ({_methods(results)})"],
                    OFF: _why_off, UNDECIDED: _why_undecided, NOT_RUN: self._why_not_run}
         notes = [f"{len(verdicts[name])} {word}: {'; '.join(reasons[name](verdicts[name]))}." for name, word in COUNTED.items()
                  if verdicts[name]]

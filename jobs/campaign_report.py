@@ -96,5 +96,5 @@ def show(campaign):
         control.say("stopped; the same command continues")
     paths = dict.fromkeys([campaign_lines.PATH.parent, *(part.file.tuned_path for part in campaign.parts)])
     if changed := [sweep_file.relative(path) for path in paths if git("status", "--porcelain", "--", path)]:
-        control.display.keep("to keep these results, update the pages that show them, and commit:", "  make docs",
+        control.display.keep("to keep these results, update the pages that show them, and commit:", "  make lost claims docs",
                              *(f"  git add {shlex.quote(path)}" for path in [*changed, "README.md", "results/summaries"]))

@@ -24,7 +24,7 @@ class Queue(InARepository):
         self.queue("seed = [3, 9, 1]", "seed = [1, 2]", "seed = 4", part="only = 'seed[1-4]'")
         self.assertRegex(self.campaign("--dry-run"), r" 1 0 2 0 0 \S+ \S+ 2 0 1 ")
         self.assertFalse((self.root / "results").exists() or (self.root / "build/campaign").exists())
-        self.assertIn("make docs git add results/campaign", self.campaign("--items=1,2", cores=1))
+        self.assertIn("make lost claims docs git add results/campaign", self.campaign("--items=1,2", cores=1))
         self.campaign()
         self.assertEqual(re.findall(r"seed(\d)", str(self.lines("case"))), list("3124"))
         flags, = self.root.glob("build/campaign/*/build/flags")
