@@ -67,10 +67,8 @@ int run(int argc, char** argv) {
     }
     REQUIRE(!line.out.empty(), "--out FILE.h5 is missing: it names the result file");
   } catch (const Error& error) {
-    if (is_rank_zero())
-      fmt::print(stderr, "train: {}\n", error.what());
-    else
-      sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
+    if (is_rank_zero()) fmt::print(stderr, "train: {}\n", error.what());
+    else sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
     return 1;
   }
 
