@@ -17,16 +17,18 @@ JOBS = Path(__file__).resolve().parent
 
 # Options: lr, workers, skew, epochs, seed, trajectory. The skew selects the behaviour: fail, hang, crash, silent (no file), wait (for
 # the file "go"). --show-configs names cases like the real driver and reads the build hash from "built". Starts are logged in "starts".
+# --dataset is rejected. Every line of the committed campaign states it, so none gets the name of a case here.
 TRAIN = r"""#!/bin/bash
 here=$(dirname "$0")
 read_options() {
-  lr=0.05 workers=16 skew=iid seed=1 out= variant=
+  lr=0.05 workers=16 skew=iid seed=1 out= variant= dataset=
   while [ $# -gt 0 ]; do
     case $1 in
       --lr) lr=$2; shift 2 ;;
       --workers) workers=$2; shift 2 ;;
       --skew) skew=$2; shift 2 ;;
       --epochs) shift 2 ;;
+      --dataset) dataset=$2; shift 2 ;;
       --seed) seed=$2; shift 2 ;;
       --out) out=$2; shift 2 ;;
       --variant) variant=$2; shift 2 ;;
@@ -45,6 +47,7 @@ if [ "$1" = --show-configs ]; then
   while IFS=$'\t' read -ra words; do
     read_options "${words[@]}"
     if [ "$skew" = impossible ]; then printf "error\tthe skew 'impossible' is impossible\n\n"; continue; fi
+    if [ "$dataset" ]; then printf "error\tthere is no option --dataset\n\n"; continue; fi
     printf 'case\t%s\nbuild\t%s\nlr\t%s\nskew\t%s\n' "$case_string" "$(<"$here/built")" $lr $skew
     printf 'workers\t%s\nalgorithm\td_psgd\nnorm\tgroup\ntopology\tring\nepochs\t3\nseed\t%s\n\n' $workers $seed
   done
