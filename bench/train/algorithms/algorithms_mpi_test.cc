@@ -223,6 +223,19 @@ TEST_P(EveryAlgorithm, UsesOrRejectsMixingWeights) {
   }
 }
 
+// A formula that ignores an option agrees with code that ignores it, so MatchesItsFormula cannot see a missing rejection.
+TEST_P(EveryAlgorithm, UsesOrRejectsOptimizers) {
+  const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
+  for (const std::string& algorithm : variations(entry)) {
+    const auto run = [&](const std::string& option) { return Problem(case_of(entry, algorithm, 5, "0.03/lr=0.002" + option), 3).run(9); };
+    for (const auto& [option, other] :
+         {std::pair{"/momentum-kind=heavy_ball", ""}, {"/optimizer=adam", ""}, {"/optimizer=adamw", "/optimizer=adam"}}) {
+      if (rejects(algorithm, option)) continue;
+      EXPECT_FALSE(run(option) == run(other)) << algorithm << " ignores " << option + 1 << "; name it in .rejects";
+    }
+  }
+}
+
 /// s_i + (b_i[0] - s_i) / 10 each step, mixed by w afterwards.
 Matrix statistics(const Problem& problem, const Matrix& w, int steps) {
   Matrix s(static_cast<std::size_t>(problem.settings.workers), 1, kFirstStatistic);
