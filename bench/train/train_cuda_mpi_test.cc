@@ -18,6 +18,7 @@ std::vector<std::string> algorithms() {
   std::vector<std::string> all = {"double_binary_trees/n5/iid/d_psgd"};
   for (const AlgorithmEntry& entry : algorithm_table()) all.push_back(fmt::format("{}/n5/label:60/{}", entry.tested_on, entry.name));
   all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
+  all.push_back("complete/n5/label:60/scadles:sharers=0.5");  // its samples travel between host memories
   return all;
 }
 

@@ -27,7 +27,8 @@ class Injection {
   /// Requires a complete graph and batches of at most `largest` samples. Records the bytes sent.
   Injection(Context<T>& ctx, double sharers, double shared, int64_t largest)
       : ctx_(ctx), sharers_(sharers), shared_(shared), messages_(ctx.feed().dataset().shape, ctx.feed().dataset().classes, 8),
-        channel_(ctx.exchange().open({.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false})),
+        channel_(ctx.exchange().open(
+            {.name = "injected", .bound = messages_.bytes(largest), .fixed_length = false, .location = Location::host})),
         bytes_(ctx.state().declare_worker("injected_bytes", ScalarType::f64, 1, Location::host)) {
     ctx.record("injected_bytes", "bytes of samples sent so far", [this](int i) { return *bytes(i); });
   }
