@@ -6,6 +6,7 @@
 
 #include <array>
 
+#include "bench/train/algorithms/variations.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/cuda_mpi_test_main.h"
 #include "kernels/testing/device_arrays.h"
@@ -18,7 +19,6 @@ std::vector<std::string> algorithms() {
   std::vector<std::string> all = {"double_binary_trees/n5/iid/d_psgd"};
   for (const AlgorithmEntry& entry : algorithm_table()) all.push_back(fmt::format("{}/n5/label:60/{}", entry.tested_on, entry.name));
   all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
-  all.push_back("complete/n5/label:60/scadles:sharers=0.5");  // its samples travel between host memories
   return all;
 }
 
@@ -45,6 +45,18 @@ TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
       EXPECT_EQ(device.wire, host.wire);
       // The device sums the distance in a different order.
       EXPECT_NEAR(device.full.consensus_distance, host.full.consensus_distance, 1e-12 * host.full.consensus_distance);
+    }
+}
+
+// A parameter may switch on code of its own, with arrays and messages in the wrong memory.
+TEST(TrainCuda, EveryVariationMatchesTheHost) {
+  NEEDS_DEVICE();
+  for (const AlgorithmEntry& entry : algorithm_table())
+    for (const std::string& variation : variations(entry)) {
+      if (variation == entry.name || entry.name == "splitnn") continue;
+      SCOPED_TRACE(variation);
+      const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none", entry.tested_on + "/n5/iid/" + variation, "/kernels=ref");
+      expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
     }
 }
 
