@@ -89,7 +89,8 @@ def _why_off(results):
         rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.verdict == OFF)
         return f"our {_measure(result.cell)} is {result.worst.side or 'different'} at {rates} ({{methods}})"
 
-    return _explain(results, reason)
+    own_rates_only = all(SAME in result.outcomes and result.outcomes[SAME].verdict != OFF for result in results)
+    return "; ".join(_explain(results, reason)) + f". None is off at {RATES[SAME]}" * own_rates_only
 
 
 def _why_undecided(results):
@@ -100,7 +101,8 @@ def _why_undecided(results):
         return text + f" at {rates} ({{methods}})" * (key == verdict.MISSED)
 
     shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
-    return _explain(results, reason) + [f"{shifted} of the {len(results)} do differ, but perhaps by less than that margin"] * bool(shifted)
+    remark = f". Of all {len(results)}, {shifted} differ from the paper, but perhaps by less than the margin"
+    return "; ".join(_explain(results, reason)) + remark * bool(shifted)
 
 
 class Scoreboard:
@@ -121,9 +123,9 @@ class Scoreboard:
 
     def _why_not_run(self, results):
         possible = [result for result in results if result.cell.ours and not result.cell.differs]
-        return [f"{count} {text}" for count, text in (
+        return "; ".join(f"{count} {text}" for count, text in (
             (len(possible), f"await computing time (an estimated {papers.core_hours(self._seconds(possible))} core-hours)"),
-            (len(results) - len(possible), "need a network or method that the suite lacks")) if count]
+            (len(results) - len(possible), "need a network or method that the suite lacks")) if count)
 
     def brief(self):
         """Returns a row for each paper and dataset with a run, one for all others, and the reasons."""
@@ -133,11 +135,10 @@ class Scoreboard:
             begun[f"all others, mostly on {collections.Counter(result.data for result in rest).most_common(1)[0][0]}"] = rest
         margins = " or ".join(dict.fromkeys(f"{reproduction.margin_text(result.cell)} of {_measure(result.cell)}" for result in self.run))
         verdicts = _grouped(self.results, lambda result: result.worst.verdict)
-        reasons = {AGREES: lambda results: [f"ours is within a margin of {margins}, with 95 % confidence ({_methods(results)})"],
+        reasons = {AGREES: lambda results: f"ours is within a margin of {margins}, with 95 % confidence ({_methods(results)})",
                    OFF: _why_off, UNDECIDED: _why_undecided, NOT_RUN: self._why_not_run}
-        notes = [f"{len(verdicts[name])} {word}: {'; '.join(reasons[name](verdicts[name]))}." for name, word in COUNTED.items()
-                 if verdicts[name]]
-        return layout.Block("", ["published results, rerun at full scale", *COUNTED.values()],
+        notes = [f"{len(verdicts[name])} {word}: {reasons[name](verdicts[name])}." for name, word in COUNTED.items() if verdicts[name]]
+        return layout.Block("", ["published results, at full scale", *COUNTED.values()],
                             [[label, *_counts(group)] for label, group in begun.items()], 1, notes)
 
     def by_table(self):

@@ -16,7 +16,7 @@ REASONS = {  # why a cell is UNDECIDED, the gravest last
     TOO_WIDE: "the paper's own 95 % interval is wider than the margin",
     AT_MARGIN: "the difference is too close to the margin for the paper's few seeds",
     ALL_PAIRED: "the paper has no more seeds to pair ours with",
-    MISSED: "some of our runs miss the target",
+    MISSED: "some of our runs never reach the target loss",
 }
 
 

@@ -76,7 +76,13 @@ class ScoreboardTest(unittest.TestCase):
         cell, wide = cell_of("relaysum-figure2", "SGP", "12"), verdict.Outcome("UNDECIDED", reason=verdict.TOO_WIDE)
         results = [scoreboard.Result(None, cell, {"same": verdict.Outcome("UNDECIDED", reason=reason), "own": wide})
                    for reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.MISSED)]
-        self.assertRegex("; ".join(scoreboard._why_undecided(results)), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP")
+        self.assertRegex(scoreboard._why_undecided(results), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP")
+
+    def test_off_says_if_only_our_own_rates_cause_it(self):
+        cell = cell_of("relaysum-figure2", "SGP", "12")
+        for same, said in (("AGREES", True), ("OFF", False)):
+            result = scoreboard.Result(None, cell, {"same": verdict.Outcome(same), "own": verdict.Outcome("OFF")})
+            self.assertEqual("None is off at the paper's" in scoreboard._why_off([result]), said)
 
     def test_without_runs_nothing_has_a_verdict(self):
         board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
