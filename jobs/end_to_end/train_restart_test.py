@@ -161,7 +161,8 @@ class Restart(RunTest):
     def test_a_folder_without_write_permission(self):
         places = (*launch.PLACES, "TMPDIR")  # private to this user
         user = {"user": 65534, "group": 65534, "env": {name: value for name, value in os.environ.items() if name not in places}}
-        user = user if os.geteuid() == 0 else {}  # root may write everywhere
+        # Root may write everywhere. Open MPI 5 starts nothing from a folder that the user cannot enter, such as a clone in /root.
+        user = user | {"cwd": self.folder} if os.geteuid() == 0 else {}
         program = shutil.copy(TRAIN, self.folder)
         self.folder.chmod(0o755)
         os.chown(self.out.parent, user.get("user", -1), -1)

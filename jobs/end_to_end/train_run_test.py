@@ -58,7 +58,7 @@ class RunTest(unittest.TestCase):
     @classmethod
     def start(cls, options, ranks, out, train=(str(TRAIN),), launcher=None, **how):
         program = (launcher or cls.launcher).start([*train, *words(options), "--out", str(out)], ranks, bind=False)
-        return subprocess.Popen(program, cwd=ROOT, **{"env": launch.environment()} | how, text=True, stdin=subprocess.DEVNULL,
+        return subprocess.Popen(program, **{"cwd": ROOT, "env": launch.environment()} | how, text=True, stdin=subprocess.DEVNULL,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
 
     @classmethod
