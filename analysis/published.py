@@ -47,6 +47,7 @@ class Cell:
     setup: dict  # {option: value} for the rest of the paper's set-up
     differs: dict  # {aspect: the paper's choice} that no option can express; such cells are never comparable
     own: dict  # the options of `ours` and `setup` that not all cells of the table share
+    seeds: list  # the seeds that we run
     rates: dict  # {seed: the published learning rate}, under None if all seeds share it; empty if it is not known
     last: int  # number of final evaluations to average
     epoch: float  # epoch to compare at; None for the end of the run
@@ -60,7 +61,6 @@ class Cell:
 class Table:
     name: str
     title: str
-    seeds: list
     cells: list
     setup: dict  # {option: value} shared by all cells, including `assumed`
     assumed: dict  # options that the paper does not state and that we had to choose
@@ -111,11 +111,10 @@ def _read_table(name, path):
     if "like" in content:
         content = {**read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
     entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
-    seeds = content["seeds"] if isinstance(content["seeds"], list) else list(range(1, content["seeds"] + 1))
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     small = SWEEPS / f"{name}-small.toml"
     replaced = set(read_sweep(small)["defaults"]) if small.is_file() else set()
-    table = Table(name, content["title"], seeds, [], {**setup, **assumed, **closest(shared)}, assumed,
+    table = Table(name, content["title"], [], {**setup, **assumed, **closest(shared)}, assumed,
                   against, replaced, content.get("notes", []), content.get("axis", "skew"), content.get("repeats", ""))
     for row in content["row"]:
         for column in content["column"]:
@@ -127,12 +126,13 @@ def _read_table(name, path):
             if len(found) != 1:
                 raise BadTable(f"{path.name}: {len(found)} published rows instead of one for '{row['label']}', {column['label']}")
             keys = {"last": 1, "epoch": None, **content, **column, **row}
+            seeds = keys["seeds"] if isinstance(keys["seeds"], list) else list(range(1, keys["seeds"] + 1))
             ours, extra = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
             rates = _rates(found[0], extra.pop("lr", ""), seeds, keys)
             allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
             table.cells.append(Cell(row["label"], column["label"], found[0], keys["metric"], keys["margin"], allowed if row["ours"] else {},
-                                    {**setup, **extra}, content.get("differs", {}), {**extra, **closest(ours)}, rates, keys["last"],
-                                    keys["epoch"]))
+                                    {**setup, **extra}, content.get("differs", {}), {**extra, **closest(ours)}, seeds, rates,
+                                    keys["last"], keys["epoch"]))
     return table
 
 
@@ -153,7 +153,7 @@ def as_sweep(name, overrides, tunes):
     table, grids = load_table(name), []
     for cell in table.cells:
         for baseline in [{}, *([table.against] if table.against else [])] if cell.ours else []:
-            options = {"seed": table.seeds, **cell.own, **baseline}
+            options = {"seed": cell.seeds, **cell.own, **baseline}
             options = {key: value for key, value in options.items() if key not in overrides}
             if "lr" not in overrides and not (tunes and cell.metric.startswith(STEPS)):
                 grids += [{**options, "lr": rate} | ({} if seed is None else {"seed": seed}) for seed, rate in cell.rates.items()

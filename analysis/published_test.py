@@ -1,12 +1,13 @@
 """Tests that the published CSVs match their README, and that each table file selects existing rows and generates its cases."""
 
+import collections
 import math
 import re
 import tempfile
 from pathlib import Path
 from unittest import mock
 
-from analysis import claims, layout, papers, published, result_table, sweep_cases, sweep_file
+from analysis import claims, layout, papers, published, reproduction, result_table, sweep_cases, sweep_file
 from analysis.fixture import FolderTest
 
 
@@ -92,13 +93,22 @@ class SweepTest(FolderTest):
                     self.assertTrue(written & set(cell.ours["algorithm"]), f"{path.stem} has no case for {cell.ours['algorithm']}")
 
     def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
-        for name, count in (("dpa-fashion-mnist", 110), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
+        for name, count in (("dpa-fashion-mnist", 100), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
                             ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1470)):
             stated = [{**options, "skew": "iid"} for options in sweep_file.stated_cases(published.SWEEPS / f"{name}.toml")]  # no splits
             self.assertEqual(len(stated), count, name)
             for options, answer in zip(stated, sweep_file.show_configs(sweep_cases.TRAIN.resolve(), [*map(sweep_file.arguments, stated)])):
                 self.assertNotIsInstance(answer, sweep_file.SweepError)
                 self.assertEqual([key for key, value in options.items() if not result_table.same(answer[2][key], str(value))], [], name)
+
+    def test_a_row_may_have_seeds_of_its_own(self):
+        seeds = collections.defaultdict(list)
+        for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml"):
+            seeds[options["algorithm"], options["skew"].removeprefix("split:dpa-")].append(options["seed"])
+        self.assertEqual([seeds["qg_gutm:mu=0", "0.1"], seeds["qg_gutm:mu=0", "0.01"], seeds["d2", "0.01"]],
+                         [[*range(5)], [*range(15)], [*range(3)]])
+        comparison = reproduction.Comparison(table := published.load_table("dpa-fashion-mnist"), [])
+        self.assertEqual(len(comparison.missing([cell for cell in table.cells if cell.row_label == "QG-DSGDm"])), 5 + 15)
 
     def test_tuned_rates_add_cases_to_those_at_published_rates(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")

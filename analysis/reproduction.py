@@ -130,7 +130,7 @@ class Comparison:
         for cell, outcomes in self.outcomes:
             if cell.ours and cell in cells:
                 done = {seed for one in outcomes.values() if one.verdict != NOT_COMPARABLE for seed in one.values}
-                for own in (cell.own | other | {"seed": seed} for seed in table.seeds if seed not in done for other in ({}, table.against)):
+                for own in (cell.own | other | {"seed": seed} for seed in cell.seeds if seed not in done for other in ({}, table.against)):
                     found.setdefault(frozenset(own.items()), {"eval-full": cell.last, **table.setup, **own, **defaults})
         return list(found.values())
 
