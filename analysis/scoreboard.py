@@ -105,6 +105,14 @@ def _why_undecided(results):
     return "; ".join(_explain(results, reason)) + remark * bool(shifted)
 
 
+def _repeats(lines):
+    """Returns a note on the cases that have several lines, or no note."""
+    same = [all(campaign_lines.same_digits(first, other) for other in others)
+            for first, *others in _grouped(lines, lambda line: line["case"]).values() if others]
+    note = f"the campaign ran a sample of {len(same)} cases again, also with later revisions: {sum(same)} have the same digits"
+    return [note] * bool(same)
+
+
 class Scoreboard:
     """The Results of all tables, from a CSV of campaign lines. Raises sweep_file.SweepError."""
 
@@ -113,6 +121,7 @@ class Scoreboard:
         self.comparisons = {table.name: reproduction.Comparison(table, list(reproduction.lines_for(table, lines).values()))
                             for table in self.tables if not table.repeats}
         self.results = [result for comparison in self.comparisons.values() for result in results_of(comparison)]
+        self.repeats = _repeats(campaign_lines.read(path))
         self.run = [result for result in self.results if result.outcomes]
 
     def _seconds(self, results):
@@ -123,8 +132,10 @@ class Scoreboard:
 
     def _why_not_run(self, results):
         possible = [result for result in results if result.cell.ours and not result.cell.differs]
+        costs = [self._seconds(group) for group in _grouped(possible, lambda result: result.table.name).values()]
+        total, largest = map(papers.core_hours, (sum(costs), max(costs, default=0)))
         return "; ".join(f"{count} {text}" for count, text in (
-            (len(possible), f"await computing time (an estimated {papers.core_hours(self._seconds(possible))} core-hours)"),
+            (len(possible), f"could run, in an estimated {total} core-hours ({largest} for the largest table)"),
             (len(results) - len(possible), "need a network or method that the suite lacks")) if count)
 
     def brief(self):
@@ -166,7 +177,8 @@ class Scoreboard:
                         for result in self.run]
             notes.append(f"{rule}, the total would be {_tally([min(own.values(), key=WORST_FIRST.index) for own in verdicts])}. "
                          f"Results with two rates, at the paper's: {_tally([own[SAME] for own in verdicts if len(own) > 1])}")
-        return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], [*rows, ["total", *_counts(self.results), ""]], 1, notes)
+        rows.append(["total", *_counts(self.results), ""])
+        return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], rows, 1, notes + self.repeats)
 
 
 def main(arguments=None):

@@ -1,5 +1,6 @@
 """Tests intervals against SciPy's values, the reading of published spreads, and how the scoreboard counts verdicts."""
 
+import collections
 import math
 import unittest
 
@@ -83,6 +84,11 @@ class ScoreboardTest(unittest.TestCase):
         for same, said in (("AGREES", True), ("OFF", False)):
             result = scoreboard.Result(None, cell, {"same": verdict.Outcome(same), "own": verdict.Outcome("OFF")})
             self.assertEqual("None is off at the paper's" in scoreboard._why_off([result]), said)
+
+    def test_a_repeat_counts_only_if_all_its_lines_have_the_same_digits(self):
+        lines = [collections.defaultdict(str, case=case, digest=digest) for case, digest in ("a1", "b1", "c1", "a1", "b1", "b2")]
+        self.assertRegex(*scoreboard._repeats(lines), "of 2 cases .*: 1 have the same digits")
+        self.assertEqual(scoreboard._repeats(lines[:3]), [])
 
     def test_without_runs_nothing_has_a_verdict(self):
         board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
