@@ -102,6 +102,18 @@ class LinesTest(ExampleRuns):
         self.assertEqual((result_table.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
         self.assertIsNotNone(figures.accuracy_against_payload(view))
 
+    def test_runs_at_chance_level_are_counted_apart(self):
+        stated = [options for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml")
+                  if options["algorithm"] == "d2" and options["skew"] == "split:dpa-0.01"]
+        for options, accuracy in zip(stated, (0.7, None, 0.8)):
+            accuracy = accuracy or 1 / self.run_of().class_histogram.shape[1]
+            run = self.run_of([[accuracy]] * 7, {**options, "skew": f"file:dpa-0.01-seed{options['seed']}.h5@0000000{options['seed']}"})
+            run.rows["full"][-5:] = 1
+            self.add(run)
+        notes = table.published_block("dpa-fashion-mnist", self.runs, lines=self.path).notes
+        self.assertEqual([note for note in notes if "chance level in" in note],
+                         ["D2, lazy weights/0.01, same rate: chance level in 1 of 3 runs; the others reach 75.0 ± 7.07 n=2"])
+
     def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
         options = {"dataset": "quadratics", "algorithm": "relaysgd", "topology": "chain", "workers": 6, "momentum": 0, "weight-decay": 0}
         for seed, rate, rows in ((1, 2 * 0.78125, 3), (2, 2 * 0.8984375, 3), (2, 2 * 0.78125, 2)):  # the last is the rate of another seed

@@ -6,7 +6,7 @@ import re
 import numpy as np
 
 from analysis import campaign_lines, claims, layout, papers, result_table, verdict
-from analysis.published import STEPS, SWEEPS, BadTable, closest, read_sweep
+from analysis.published import ACCURACIES, STEPS, SWEEPS, BadTable, closest, read_sweep
 from analysis.result_table import same, sampling_notes
 from analysis.verdict import AGREES, NO_METHOD, NOT_COMPARABLE, NOT_RUN, OFF, UNDECIDED, Outcome
 
@@ -184,13 +184,23 @@ class Comparison:
                  f"ours: {' / '.join(counted)}; mean ± standard deviation of n seeds"
                  + "; a diverged run scores at chance level" * any(cell.counts_points for cell in table.cells),
                  f"{AGREES}: the whole 95 % interval of ours minus published is within {' / '.join(margins)}; {OFF}: none of it is; "
-                 f"{UNDECIDED}: neither; lower, higher: the interval excludes zero", *self._verdict_notes()]
+                 f"{UNDECIDED}: neither; lower, higher: the interval excludes zero", *self._verdict_notes(), *self._chance_notes()]
         if table.against:
             notes.append(f"ours are relative to the same case with {' '.join(table.against.values())}: accuracy as ours minus baseline, "
                          "cost as baseline divided by ours")
         if table.assumed:
             notes.append("not published, so assumed: " + ", ".join(f"{key} {value}" for key, value in table.assumed.items()))
         return notes + table.notes
+
+    def _chance_notes(self):
+        """Yields a note for each cell in which some runs, but not all, end within a point of chance level. Its mean describes neither."""
+        for (cell, own), (_, outcomes) in zip(self.matches, self.outcomes):
+            for rate, one in outcomes.items() if cell.counts_points and not self.table.against else ():
+                chance = one.values and 100 * ACCURACIES[cell.metric] / own[rate][0].run.class_histogram.shape[1]
+                learned = [value for value in one.values.values() if value > chance + 1]
+                if 0 < len(learned) < len(one.values):
+                    yield (f"{cell.row_label}/{cell.column_label}, {rate} rate: chance level in {len(one.values) - len(learned)} of "
+                           f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}")
 
     def _verdict_notes(self):
         """Returns notes on the intervals, on the seeds needed, and on rows that lie on one side of the paper."""
