@@ -101,7 +101,7 @@ def _why_undecided(results):
         return text + f" at {rates} ({{methods}})" * (key == verdict.MISSED)
 
     shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
-    remark = f". Of all {len(results)}, {shifted} differ from the paper, but perhaps by less than the margin"
+    remark = f". Across these groups, {shifted} differ significantly from the paper, but perhaps by less than the margin"
     return "; ".join(_explain(results, reason)) + remark * bool(shifted)
 
 
