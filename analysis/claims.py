@@ -28,6 +28,11 @@ FEWEST_SEEDS = 5
 MOST_SEEDS = 20
 
 
+def chance_level(run, metric):
+    """Returns the accuracy of guessing in %, or NaN if the metric is no accuracy."""
+    return 100 * ACCURACIES.get(metric, math.nan) / run.class_histogram.shape[1]
+
+
 def number_of(run, name, last=1, epoch=None):
     """Returns a metric of a run. METRIC is the mean of the `last` evaluations, or the value at `epoch` (NaN if not evaluated).
     METRIC@TARGET is the value on reaching the target; 95:top5 is a target for the top-5 accuracy."""
@@ -44,7 +49,7 @@ def number_of(run, name, last=1, epoch=None):
         if distance.min() < 0.5 or not run.diverged:
             return float(values[distance.argmin()]) if distance.min() < 0.5 else math.nan
     if run.diverged:
-        return 100 * ACCURACIES.get(metric, math.nan) / run.class_histogram.shape[1]
+        return chance_level(run, metric)
     return run.at_the_end(values, last)
 
 

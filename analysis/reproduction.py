@@ -6,7 +6,7 @@ import re
 import numpy as np
 
 from analysis import campaign_lines, claims, layout, papers, result_table, verdict
-from analysis.published import ACCURACIES, STEPS, SWEEPS, BadTable, closest, read_sweep
+from analysis.published import STEPS, SWEEPS, BadTable, closest, read_sweep
 from analysis.result_table import same, sampling_notes
 from analysis.verdict import AGREES, NO_METHOD, NOT_COMPARABLE, NOT_RUN, OFF, UNDECIDED, Outcome
 
@@ -196,8 +196,7 @@ class Comparison:
         """Yields a note for each cell in which some runs, but not all, end within a point of chance level. Its mean describes neither."""
         for (cell, own), (_, outcomes) in zip(self.matches, self.outcomes):
             for rate, one in outcomes.items() if cell.counts_points and not self.table.against else ():
-                chance = one.values and 100 * ACCURACIES[cell.metric] / own[rate][0].run.class_histogram.shape[1]
-                learned = [value for value in one.values.values() if value > chance + 1]
+                learned = [value for value in one.values.values() if value > claims.chance_level(own[rate][0].run, cell.metric) + 1]
                 if 0 < len(learned) < len(one.values):
                     yield (f"{cell.row_label}/{cell.column_label}, {rate} rate: chance level in {len(one.values) - len(learned)} of "
                            f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}")
