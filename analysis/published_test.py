@@ -93,7 +93,7 @@ class SweepTest(FolderTest):
                     self.assertTrue(written & set(cell.ours["algorithm"]), f"{path.stem} has no case for {cell.ours['algorithm']}")
 
     def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
-        for name, count in (("dpa-fashion-mnist", 110), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
+        for name, count in (("dpa-fashion-mnist", 145), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
                             ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1470)):
             stated = [{**options, "skew": "iid"} for options in sweep_file.stated_cases(published.SWEEPS / f"{name}.toml")]  # no splits
             self.assertEqual(len(stated), count, name)
@@ -106,9 +106,9 @@ class SweepTest(FolderTest):
         for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml"):
             seeds[options["algorithm"], options["skew"].removeprefix("split:dpa-")].append(options["seed"])
         self.assertEqual([seeds["qg_gutm:mu=0", "0.1"], seeds["qg_gutm:mu=0", "0.01"], seeds["d2", "0.01"]],
-                         [[*range(5)], [*range(25)], [*range(3)]])
+                         [[*range(5)], [*range(40)], [*range(5)]])
         comparison = reproduction.Comparison(table := published.load_table("dpa-fashion-mnist"), [])
-        self.assertEqual(len(comparison.missing([cell for cell in table.cells if cell.row_label == "QG-DSGDm"])), 5 + 25)
+        self.assertEqual(len(comparison.missing([cell for cell in table.cells if cell.row_label == "QG-DSGDm"])), 5 + 40)
 
     def test_tuned_rates_add_cases_to_those_at_published_rates(self):
         small = (published.SWEEPS / "relaysum-table2-small.toml").read_text().replace("lr = 0.02\n", "")
