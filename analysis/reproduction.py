@@ -164,7 +164,11 @@ class Comparison:
         is_ratio = bool(against) and not cell.counts_points
         if found:
             return Outcome(NOT_COMPARABLE, verdict.summary(list(values.values()), is_ratio), values)
-        return verdict.judge(cell, values, [case.run.diverged for case in group], is_ratio, rate == SAME)
+        return verdict.judge(cell, values, [case.run.diverged for case in group], is_ratio, rate == SAME, self._chance(cell, group))
+
+    def _chance(self, cell, group):
+        """Returns the accuracy of guessing in %, or NaN if the cell holds no accuracy."""
+        return claims.chance_level(group[0].run, cell.metric) if cell.counts_points and not self.table.against else math.nan
 
     def _difference_text(self, difference):
         (key, theirs, ours), where = difference, self.differ[difference]
@@ -195,9 +199,8 @@ class Comparison:
     def _chance_notes(self):
         """Yields a note for each cell in which some runs, but not all, end within a point of chance level. Its mean describes neither."""
         for (cell, own), (_, outcomes) in zip(self.matches, self.outcomes):
-            for rate, one in outcomes.items() if cell.counts_points and not self.table.against else ():
-                learned = [value for value in one.values.values() if value > claims.chance_level(own[rate][0].run, cell.metric) + 1]
-                if 0 < len(learned) < len(one.values):
+            for rate, one in outcomes.items():
+                if one.values and (learned := verdict.survivors(one.values.values(), self._chance(cell, own[rate]))):
                     yield (f"{cell.row_label}/{cell.column_label}, {rate} rate: chance level in {len(one.values) - len(learned)} of "
                            f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}")
 
@@ -209,6 +212,8 @@ class Comparison:
                  if verdict.published_sample(cell).count < math.inf
                  else "a published value without a known spread and number of seeds counts as exact" for cell, _, one in judged}
         notes, rows = sorted(kinds), {}
+        if any(one.allows_for_failures for *_, one in judged):
+            notes.append("where some of our runs end at chance level, the paper's spread is taken to be at least ours")
         if reasons := {one.reason for *_, one in judged} - {""}:
             notes.append("seeds needed: our total for a verdict, if our mean and spread stay as they are" + "".join(
                 f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons - {verdict.MORE_SEEDS}))

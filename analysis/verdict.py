@@ -10,12 +10,14 @@ from analysis import result_table, samples
 from analysis.samples import AGREES, OFF, UNDECIDED, Sample
 
 NOT_COMPARABLE, NOT_RUN, NO_METHOD = "NOT COMPARABLE", "NOT RUN", "no such method"
-MORE_SEEDS, TOO_WIDE, AT_MARGIN, ALL_PAIRED, MISSED = "more", "none: wide", "none: margin", "none: paired", "none: missed"
+MORE_SEEDS, TOO_WIDE, AT_MARGIN, ALL_PAIRED = "more", "none: wide", "none: margin", "none: paired"
+FAILURES, MISSED = "none: failures", "none: missed"
 REASONS = {  # why a cell is UNDECIDED, the gravest last
     MORE_SEEDS: "more seeds of ours should decide",
     TOO_WIDE: "the paper's own 95 % interval is wider than the margin",
     AT_MARGIN: "the difference is too close to the margin for the paper's few seeds",
     ALL_PAIRED: "the paper has no more seeds to pair ours with",
+    FAILURES: "some of our runs end at chance level, and the paper has too few seeds to show how often its runs do",
     MISSED: "some of our runs never reach the target loss",
 }
 
@@ -31,7 +33,8 @@ class Outcome:
     reason: str = ""  # a key of REASONS
     seeds_needed: int = None
     is_paired: bool = False
-    simpler: tuple = ()  # the verdicts without pairing, and with the published mean taken as exact
+    allows_for_failures: bool = False
+    simpler: tuple = ()  # the verdicts by Welch's interval alone, and with the published mean taken as exact
 
     @property
     def side(self):
@@ -77,8 +80,15 @@ def summary(values, is_ratio):
     return f"{mean:.{1 if abs(mean) < 100 else 0}f}{spread} n={count}"
 
 
-def judge(cell, values, diverged, is_ratio=False, at_published_rates=False):
-    """Returns the Outcome of {seed: number} from runs in the paper's set-up. `diverged` has a flag for each run."""
+def survivors(numbers, chance):
+    """Returns the accuracies that are more than a point above `chance`, if only some are. Otherwise, and for NaN, returns none."""
+    learned = [number for number in numbers if number > chance + 1]
+    return learned if len(learned) < len(numbers) else []
+
+
+def judge(cell, values, diverged, is_ratio=False, at_published_rates=False, chance=math.nan):
+    """Returns the Outcome of {seed: number} from runs in the paper's set-up. `diverged` has a flag for each run.
+    `chance` is the accuracy of guessing in %, if the numbers are accuracies."""
     numbers = list(values.values())
     text = summary(numbers, is_ratio)
     if not cell.published:
@@ -94,14 +104,20 @@ def judge(cell, values, diverged, is_ratio=False, at_published_rates=False):
     if is_ratio:  # no paper gives the spread of a ratio
         ours, theirs, margins = Sample.of(np.log(numbers)), Sample(math.log(theirs.mean)), np.log1p(np.divide(margins, theirs.mean))
     simpler = tuple(samples.judge(ours, other, margins) for other in (theirs, Sample(theirs.mean)))
+    # A few published seeds easily miss rare failures. Their spread is then far too small, and an identical method would be OFF.
+    if some_fail := bool(survivors(numbers, chance)) and theirs.count < math.inf:
+        theirs = theirs._replace(deviation=max(theirs.deviation, ours.deviation))
     # A seed that takes its learning rate from one published seed is not independent of that seed.
     partners = dict(zip(cell.rates, published_values(cell)))
     if is_paired := at_published_rates and values.keys() <= partners.keys():
         ours, theirs = Sample.of([value - partners[seed] for seed, value in values.items()]), Sample(0)
     difference = tuple(100 * math.expm1(end) if is_ratio else end / unit for end in samples.difference(ours, theirs))
-    outcome = Outcome(samples.judge(ours, theirs, margins), text, values, difference, is_paired=is_paired, simpler=simpler)
+    outcome = Outcome(samples.judge(ours, theirs, margins), text, values, difference, simpler=simpler, is_paired=is_paired,
+                      allows_for_failures=some_fail)
     if outcome.verdict == UNDECIDED:
         outcome.reason, outcome.seeds_needed = _forecast(ours, theirs, margins, len(partners) if is_paired else math.inf)
+        if some_fail and outcome.reason != MORE_SEEDS:
+            outcome.reason = FAILURES
     return outcome
 
 

@@ -1,9 +1,11 @@
 """Tests intervals against SciPy's values, the reading of published spreads, and how the scoreboard counts verdicts."""
 
 import collections
+import dataclasses
 import math
 import unittest
 
+import numpy as np
 from numpy.testing import assert_allclose
 
 from analysis import layout, published, reproduction, samples, scoreboard, verdict
@@ -55,6 +57,20 @@ class VerdictTest(unittest.TestCase):
                                      ("tracking", [83.4, 83.5, 83.6], ["UNDECIDED, lower", "none: margin"]),
                                      ("QG-GUTm", [88.67, 89.67, 90.67], ["UNDECIDED", "7"])):
             self.assertEqual(judge(cell_of("dpa-fashion-mnist", row, "0.1"), numbers).texts()[1::2], wanted)
+
+    def test_a_method_that_sometimes_fails_is_not_off_from_itself(self):
+        random, cell, outcomes = np.random.default_rng(1), cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01"), []
+        for _ in range(300):
+            runs = np.where(random.random(103) < 0.2, 10, random.normal(77, 4, 103))
+            paper = {**cell.published, "value": str(runs[:3].mean()), "std": str(runs[:3].std())}
+            outcomes.append(judge(dataclasses.replace(cell, published=paper), runs[3:], chance=10))
+        self.assertLessEqual(np.mean([one.verdict == "OFF" for one in outcomes]), 0.05)
+        self.assertGreater(np.mean([one.simpler[0] == "OFF" for one in outcomes]), 0.3)  # Welch's interval alone
+
+    def test_failures_are_a_reason_unless_nearly_all_runs_fail(self):
+        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")
+        for failed, wanted in ((0, ["UNDECIDED", "none: wide"]), (4, ["UNDECIDED", "none: failures"]), (19, ["OFF", ""]), (20, ["OFF", ""])):
+            self.assertEqual(judge(cell, [10] * failed + [77] * (20 - failed), chance=10).texts()[1::2], wanted, failed)
 
     def test_ratios_are_averaged_by_their_logarithms(self):
         outcome = judge(cell_of("skewscout-savings", "AlexNet", "label 60 %"), [19.9, 4 * 19.9], is_ratio=True)
