@@ -202,18 +202,18 @@ class Comparison:
             for rate, one in outcomes.items():
                 if one.values and (learned := verdict.survivors(one.values.values(), self._chance(cell, own[rate]))):
                     yield (f"{cell.row_label}/{cell.column_label}, {rate} rate: chance level in {len(one.values) - len(learned)} of "
-                           f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}")
+                           f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}"
+                           + (f". By the mean of all runs, the cell would be {one.simpler[0]}" if one.of_survivors else ""))
 
     def _verdict_notes(self):
         """Returns notes on the intervals, on the seeds needed, and on rows that lie on one side of the paper."""
         judged = [(cell, rate, one) for cell, own in self.outcomes for rate, one in own.items() if one.difference or one.reason]
         kinds = {"paired: a t interval of the differences between seeds that share a learning rate" if one.is_paired
-                 else "difference: with Welch's interval, from our seeds and the paper's"
+                 else f"survivors: our runs above chance level. The cell is {OFF} if they are, or if too many runs fail; it cannot agree"
+                 if one.of_survivors else "difference: with Welch's interval, from our seeds and the paper's"
                  if verdict.published_sample(cell).count < math.inf
                  else "a published value without a known spread and number of seeds counts as exact" for cell, _, one in judged}
         notes, rows = sorted(kinds), {}
-        if any(one.allows_for_failures for *_, one in judged):
-            notes.append("where some of our runs end at chance level, the paper's spread is taken to be at least ours")
         if reasons := {one.reason for *_, one in judged} - {""}:
             notes.append("seeds needed: our total for a verdict, if our mean and spread stay as they are" + "".join(
                 f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons - {verdict.MORE_SEEDS}))

@@ -98,7 +98,7 @@ def _why_undecided(results):
         key = result.worst.reason
         text = verdict.REASONS.get(verdict.AT_MARGIN if key == verdict.ALL_PAIRED else key, "there is no number to compare")
         rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.reason == key)
-        return text + {verdict.FAILURES: " ({methods})", verdict.MISSED: f" at {rates} ({{methods}})"}.get(key, "")
+        return text + {verdict.RUNS_FAIL: " ({methods})", verdict.MISSED: f" at {rates} ({{methods}})"}.get(key, "")
 
     shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
     remark = f". Across these groups, {shifted} differ significantly from the paper, but perhaps by less than the margin"
@@ -172,7 +172,7 @@ class Scoreboard:
                      f"{sum(map(cells.get, self.comparisons)) - len(counted)} that read the same runs as another cell ({_tally(others)})"
                      + "".join(f"; {cells[table.name]} of {table.name}, which nearly repeats {table.repeats}"
                                for table in self.tables if table.repeats))
-        for place, rule in enumerate(("without pairing seeds or allowing for failed runs", "with the published means taken as exact")):
+        for place, rule in enumerate(("without pairing seeds or judging failed runs apart", "with the published means taken as exact")):
             verdicts = [{rate: one.simpler[place] if one.simpler else one.verdict for rate, one in result.outcomes.items()}
                         for result in self.run]
             notes.append(f"{rule}, the total would be {_tally([min(own.values(), key=WORST_FIRST.index) for own in verdicts])}. "

@@ -11,13 +11,13 @@ from analysis.samples import AGREES, OFF, UNDECIDED, Sample
 
 NOT_COMPARABLE, NOT_RUN, NO_METHOD = "NOT COMPARABLE", "NOT RUN", "no such method"
 MORE_SEEDS, TOO_WIDE, AT_MARGIN, ALL_PAIRED = "more", "none: wide", "none: margin", "none: paired"
-FAILURES, MISSED = "none: failures", "none: missed"
+RUNS_FAIL, MISSED = "none: runs fail", "none: missed"
 REASONS = {  # why a cell is UNDECIDED, the gravest last
     MORE_SEEDS: "more seeds of ours should decide",
     TOO_WIDE: "the paper's own 95 % interval is wider than the margin",
     AT_MARGIN: "the difference is too close to the margin for the paper's few seeds",
     ALL_PAIRED: "the paper has no more seeds to pair ours with",
-    FAILURES: "some of our runs end at chance level, and the paper has too few seeds to show how often its runs do",
+    RUNS_FAIL: "some of our runs end at chance level, which the paper's few seeds may have missed",
     MISSED: "some of our runs never reach the target loss",
 }
 
@@ -33,8 +33,8 @@ class Outcome:
     reason: str = ""  # a key of REASONS
     seeds_needed: int = None
     is_paired: bool = False
-    allows_for_failures: bool = False
-    simpler: tuple = ()  # the verdicts by Welch's interval alone, and with the published mean taken as exact
+    of_survivors: bool = False  # the difference leaves out our runs at chance level
+    simpler: tuple = ()  # the verdicts by Welch's interval of all runs, and with the published mean taken as exact
 
     @property
     def side(self):
@@ -46,7 +46,8 @@ class Outcome:
         """Returns the columns ours, verdict, difference and seeds needed."""
         form = "" if not self.difference else "{:+.2f} [{:+.2f}, {:+.2f}]" if len(self.values) > 1 else "{:+.2f}"
         return [self.ours, self.verdict + (f", {self.side}" if self.side and self.verdict == UNDECIDED else ""),
-                "paired " * self.is_paired + form.format(*self.difference), str(self.seeds_needed or self.reason)]
+                "paired " * self.is_paired + "survivors " * self.of_survivors + form.format(*self.difference),
+                str(self.seeds_needed or self.reason)]
 
 
 def published_values(cell):
@@ -104,21 +105,33 @@ def judge(cell, values, diverged, is_ratio=False, at_published_rates=False, chan
     if is_ratio:  # no paper gives the spread of a ratio
         ours, theirs, margins = Sample.of(np.log(numbers)), Sample(math.log(theirs.mean)), np.log1p(np.divide(margins, theirs.mean))
     simpler = tuple(samples.judge(ours, other, margins) for other in (theirs, Sample(theirs.mean)))
-    # A few published seeds easily miss rare failures. Their spread is then far too small, and an identical method would be OFF.
-    if some_fail := bool(survivors(numbers, chance)) and theirs.count < math.inf:
-        theirs = theirs._replace(deviation=max(theirs.deviation, ours.deviation))
+    # Where only our runs fail, the paper's spread lacks the failures. Welch's interval would find a method OFF from itself.
+    if (learned := survivors(numbers, chance)) and theirs.lowest > chance + 1:
+        word, reason, needed = _judge_with_failures(Sample.of(learned), len(numbers), theirs, margins)
+        return Outcome(word, text, values, samples.difference(Sample.of(learned), theirs), reason, needed, of_survivors=True,
+                       simpler=simpler)
     # A seed that takes its learning rate from one published seed is not independent of that seed.
     partners = dict(zip(cell.rates, published_values(cell)))
     if is_paired := at_published_rates and values.keys() <= partners.keys():
         ours, theirs = Sample.of([value - partners[seed] for seed, value in values.items()]), Sample(0)
     difference = tuple(100 * math.expm1(end) if is_ratio else end / unit for end in samples.difference(ours, theirs))
-    outcome = Outcome(samples.judge(ours, theirs, margins), text, values, difference, simpler=simpler, is_paired=is_paired,
-                      allows_for_failures=some_fail)
+    outcome = Outcome(samples.judge(ours, theirs, margins), text, values, difference, is_paired=is_paired, simpler=simpler)
     if outcome.verdict == UNDECIDED:
         outcome.reason, outcome.seeds_needed = _forecast(ours, theirs, margins, len(partners) if is_paired else math.inf)
-        if some_fail and outcome.reason != MORE_SEEDS:
-            outcome.reason = FAILURES
     return outcome
+
+
+def _judge_with_failures(learned, runs, theirs, margins):
+    """Returns (verdict, reason, seeds needed) if only the Sample `learned` of our `runs` survived, and all of the paper's did.
+    The verdict is OFF if the survivors are, or if too many runs fail. It is never AGREES."""
+    def is_off(count):
+        ours = learned._replace(count=learned.count * count / runs)
+        return samples.judge(ours, theirs, margins) == OFF or samples.fails_more_often(ours.count, count, theirs.count)
+
+    if is_off(runs):
+        return OFF, "", None
+    needed = next((count for count in samples.SEED_COUNTS if count > runs and is_off(count)), None)
+    return UNDECIDED, MORE_SEEDS if needed else RUNS_FAIL, needed
 
 
 def _forecast(ours, theirs, margins, most_seeds):

@@ -67,10 +67,24 @@ class VerdictTest(unittest.TestCase):
         self.assertLessEqual(np.mean([one.verdict == "OFF" for one in outcomes]), 0.05)
         self.assertGreater(np.mean([one.simpler[0] == "OFF" for one in outcomes]), 0.3)  # Welch's interval alone
 
-    def test_failures_are_a_reason_unless_nearly_all_runs_fail(self):
+    def test_survivors_and_failures_are_judged_apart(self):
+        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.1")  # 89.678 +- 0.273
+        for numbers, wanted in (([89.7] * 40, ["AGREES", ""]),
+                                ([89.7] * 39 + [10.9], ["UNDECIDED", "none: runs fail"]),
+                                ([70] * 39 + [10], ["OFF", ""]),  # a failure must not hide wrong survivors
+                                ([89.7] * 33 + [11.1] * 7, ["OFF", ""]),  # above chance level, so Welch's interval alone
+                                ([89.7] * 11 + [10] * 29, ["UNDECIDED", "100"]),  # fisher_exact: 0.0295
+                                ([89.7] * 10 + [10] * 30, ["OFF", ""]),  # 0.0232
+                                ([10] * 5, ["OFF", ""])):
+            outcome = judge(cell, numbers, chance=10)
+            self.assertEqual((outcome.texts()[1::2], outcome.reason == verdict.MORE_SEEDS), (wanted, wanted[1].isdigit()), numbers)
+
+    def test_failures_count_in_the_mean_if_the_paper_may_have_had_some(self):
         cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")
-        for failed, wanted in ((0, ["UNDECIDED", "none: wide"]), (4, ["UNDECIDED", "none: failures"]), (19, ["OFF", ""]), (20, ["OFF", ""])):
-            self.assertEqual(judge(cell, [10] * failed + [77] * (20 - failed), chance=10).texts()[1::2], wanted, failed)
+        for seeds, wanted in (([77, 77, 12], True), ([77, 77, 10], False), ([], False)):
+            paper = {"value": str(np.mean(seeds or 77)), "std": str(np.std(seeds)) if seeds else ""}
+            outcome = judge(dataclasses.replace(cell, published=cell.published | paper), [77, 78, 10], chance=10)
+            self.assertEqual(outcome.of_survivors, wanted, seeds)
 
     def test_ratios_are_averaged_by_their_logarithms(self):
         outcome = judge(cell_of("skewscout-savings", "AlexNet", "label 60 %"), [19.9, 4 * 19.9], is_ratio=True)
