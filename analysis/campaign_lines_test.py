@@ -104,15 +104,16 @@ class LinesTest(ExampleRuns):
 
     def test_runs_at_chance_level_are_counted_apart(self):
         stated = [options for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml")
-                  if options["algorithm"].startswith("dpa") and options["skew"] == "split:dpa-0.01"]
-        for options, accuracy in zip(stated, (0.7, None, 0.8)):
-            accuracy = accuracy or 1 / self.run_of().class_histogram.shape[1]
+                  if options["algorithm"].startswith(("dpa", "d2")) and options["skew"] == "split:dpa-0.01" and options["seed"] < 3]
+        for options in stated:
+            accuracy = (0.7, None, 0.8)[options["seed"]] or 1 / self.run_of().class_histogram.shape[1]
             run = self.run_of([[accuracy]] * 7, {**options, "skew": f"file:dpa-0.01-seed{options['seed']}.h5@0000000{options['seed']}"})
             run.rows["full"][-5:] = 1
             self.add(run)
         block = table.published_block("dpa-fashion-mnist", self.runs, lines=self.path)
-        self.assertIn("DPA/0.01, same rate: chance level in 1 of 3 runs; the others reach 75.0 ± 7.07 n=2. "
-                      "By the mean of all runs, the cell would be UNDECIDED", block.notes)
+        count = "/0.01, same rate: chance level in 1 of 3 runs; the others reach 75.0 ± 7.07 n=2"
+        self.assertEqual([note for note in block.notes if "chance level in" in note],
+                         [f"DPA{count}. By the mean of all runs, the cell would be UNDECIDED", f"D2, lazy weights{count}"])
         self.assertRegex(next(row for row in block.rows if row[:2] == ["DPA", "0.01"])[-2], r"^survivors -8\.15 ")
 
     def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
