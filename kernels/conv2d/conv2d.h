@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include "kernels/base/aligned.h"
 #include "kernels/device/versions.h"
@@ -39,7 +40,8 @@ struct Problem {
 /// Caches oneDNN's primitives and the reordered filters between calls of run_host(). A plan belongs to one layer and one thread. It is
 /// optional: without one, every call does that work again. The reference and the CUDA versions ignore it.
 ///
-/// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders.
+/// Primitives are created on first use of a batch size. Different batch sizes may sum in different orders, but the kernels
+/// and the bits of one size never depend on the sizes before it.
 class HostPlan {
  public:
   HostPlan(const Problem& problem, bool has_bias, bool relu);  ///< calls that use the plan must match these
@@ -47,6 +49,12 @@ class HostPlan {
 
   /// Discards the reordered filters. Call it whenever the filter changes.
   void parameters_changed();
+
+  struct KernelNames {
+    std::string forward, backward_input, backward_filter;
+  };
+  /// Returns the kernels that run n > 0 samples: HostKernel::name, or oneDNN's name as DNNL_VERBOSE=1 prints it.
+  KernelNames kernel_names(int64_t n);
 
   struct State;
   const std::unique_ptr<State> state;

@@ -4,6 +4,7 @@
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/products/dnnl_support.h"
 
+#include <list>
 #include <map>
 
 namespace skewbench::conv2d {
@@ -44,17 +45,15 @@ class Relayout {
   std::size_t bytes_ = 0;
 };
 
-/// The filter in one direction's layout, which that direction's first plan determines.
+/// The filter in one of oneDNN's layouts. It is reordered on first use after the parameters have changed.
 struct LaidOutFilter {
-  desc layout;         // empty until the first plan
-  bool plain = false;  // layout is KRSC: the caller's array is used in place
+  desc layout;
+  bool plain;  // layout is KRSC: the caller's array is used in place
   Relayout relayout;
   AlignedVector<float> copy;
   bool current = false;  // false after parameters_changed()
 
-  void fix(const desc& chosen, const desc& krsc) {
-    layout = chosen;
-    plain = chosen == krsc;
+  LaidOutFilter(const desc& chosen, const desc& krsc) : layout(chosen), plain(chosen == krsc) {
     if (plain) return;
     relayout = Relayout(krsc, chosen);
     copy.resize(relayout.bytes() / sizeof(float));
@@ -65,6 +64,12 @@ struct LaidOutFilter {
     current = true;
     return copy.data();
   }
+};
+
+/// The forward pass or the input gradient of one batch size.
+struct FilterReader {
+  Plan plan;
+  LaidOutFilter* filter = nullptr;
 };
 
 struct FilterGradient {
@@ -102,10 +107,10 @@ struct HostPlan::State {
   Problem problem;
   bool has_bias, relu;
   const HostKernel* own = nullptr;               // hand-written version, or null for oneDNN
-  AlignedVector<float> own_filter, own_rotated;  // its forward_filter and backward_filter
+  AlignedVector<float> own_filter, own_rotated;  // its filter for the forward pass and for the input gradient
   bool own_filter_current = false, own_rotated_current = false;
-  LaidOutFilter forward_filter, backward_filter;
-  std::map<int64_t, Plan> forward_plans, backward_input_plans;
+  std::list<LaidOutFilter> filters;  // one for each layout that a plan has chosen
+  std::map<int64_t, FilterReader> forward_plans, backward_input_plans;
   std::map<int64_t, FilterGradient> backward_filter_plans;
   AlignedVector<float> filter_gradient;  // in oneDNN's layout
 
@@ -117,42 +122,48 @@ struct HostPlan::State {
   dnnl::memory::dims strides() const { return {problem.stride, problem.stride}; }
   dnnl::memory::dims pads() const { return {problem.pad, problem.pad}; }
 
-  dnnl::convolution_forward::primitive_desc forward_desc(int64_t n, const desc& filter_desc) const {
-    return describe<dnnl::convolution_forward>(attributes(relu), dnnl::prop_kind::forward_training, kAlgorithm, x(n), filter_desc,
+  // Every plan chooses its own filter layout. With AVX-512 the choice depends on the batch size, and a layout that was chosen for
+  // another size can leave oneDNN only its reference kernel, which is slow and rounds differently.
+  dnnl::convolution_forward::primitive_desc forward_desc(int64_t n) const {
+    return describe<dnnl::convolution_forward>(attributes(relu), dnnl::prop_kind::forward_training, kAlgorithm, x(n), any_filter(),
                                                bias_vector(), y(n), strides(), pads(), pads());
   }
 
-  Plan& forward_plan(int64_t n);
-  Plan& backward_input_plan(int64_t n);
+  LaidOutFilter& filter_in(const desc& layout);
+  FilterReader& forward_plan(int64_t n);
+  FilterReader& backward_input_plan(int64_t n);
   FilterGradient& backward_filter_plan(int64_t n);
 };
 
-Plan& HostPlan::State::forward_plan(int64_t n) {
+LaidOutFilter& HostPlan::State::filter_in(const desc& layout) {
+  for (LaidOutFilter& filter : filters)
+    if (filter.layout == layout) return filter;
+  return filters.emplace_back(layout, krsc());
+}
+
+FilterReader& HostPlan::State::forward_plan(int64_t n) {
   if (const auto known = forward_plans.find(n); known != forward_plans.end()) return known->second;
-  return dnnl_support::checked("planning a convolution", [&]() -> Plan& {
-    const auto plan = forward_desc(n, forward_filter.layout.is_zero() ? any_filter() : forward_filter.layout);
-    if (forward_filter.layout.is_zero()) forward_filter.fix(plan.weights_desc(), krsc());
-    Plan result = Plan(dnnl::convolution_forward(plan), plan.scratchpad_desc());
-    result.bind(DNNL_ARG_SRC, x(n));
-    result.bind(DNNL_ARG_WEIGHTS, forward_filter.layout);
-    result.bind(DNNL_ARG_DST, y(n));
-    if (has_bias) result.bind(DNNL_ARG_BIAS, bias_vector());
+  return dnnl_support::checked("planning a convolution", [&]() -> FilterReader& {
+    const auto plan = forward_desc(n);
+    FilterReader result{Plan(dnnl::convolution_forward(plan), plan.scratchpad_desc()), &filter_in(plan.weights_desc())};
+    result.plan.bind(DNNL_ARG_SRC, x(n));
+    result.plan.bind(DNNL_ARG_WEIGHTS, result.filter->layout);
+    result.plan.bind(DNNL_ARG_DST, y(n));
+    if (has_bias) result.plan.bind(DNNL_ARG_BIAS, bias_vector());
     return forward_plans[n] = std::move(result);
   });
 }
 
-Plan& HostPlan::State::backward_input_plan(int64_t n) {
+FilterReader& HostPlan::State::backward_input_plan(int64_t n) {
   using dnnl::convolution_backward_data;
   if (const auto known = backward_input_plans.find(n); known != backward_input_plans.end()) return known->second;
-  return dnnl_support::checked("planning a convolution's input gradient", [&]() -> Plan& {
-    const desc filter_desc = backward_filter.layout.is_zero() ? any_filter() : backward_filter.layout;
-    const auto plan = describe_gradient<convolution_backward_data>(attributes(), forward_desc(n, any_filter()), kAlgorithm, x(n),
-                                                                   filter_desc, y(n), strides(), pads(), pads());
-    if (backward_filter.layout.is_zero()) backward_filter.fix(plan.weights_desc(), krsc());
-    Plan result = Plan(convolution_backward_data(plan), plan.scratchpad_desc());
-    result.bind(DNNL_ARG_DIFF_DST, y(n));
-    result.bind(DNNL_ARG_WEIGHTS, backward_filter.layout);
-    result.bind(DNNL_ARG_DIFF_SRC, x(n));
+  return dnnl_support::checked("planning a convolution's input gradient", [&]() -> FilterReader& {
+    const auto plan = describe_gradient<convolution_backward_data>(attributes(), forward_desc(n), kAlgorithm, x(n), any_filter(), y(n),
+                                                                   strides(), pads(), pads());
+    FilterReader result{Plan(convolution_backward_data(plan), plan.scratchpad_desc()), &filter_in(plan.weights_desc())};
+    result.plan.bind(DNNL_ARG_DIFF_DST, y(n));
+    result.plan.bind(DNNL_ARG_WEIGHTS, result.filter->layout);
+    result.plan.bind(DNNL_ARG_DIFF_SRC, x(n));
     return backward_input_plans[n] = std::move(result);
   });
 }
@@ -161,8 +172,8 @@ FilterGradient& HostPlan::State::backward_filter_plan(int64_t n) {
   using dnnl::convolution_backward_weights;
   if (const auto known = backward_filter_plans.find(n); known != backward_filter_plans.end()) return known->second;
   return dnnl_support::checked("planning a convolution's filter gradient", [&]() -> FilterGradient& {
-    const auto plan = describe_gradient<convolution_backward_weights>(attributes(), forward_desc(n, any_filter()), kAlgorithm, x(n),
-                                                                      any_filter(), bias_vector(), y(n), strides(), pads(), pads());
+    const auto plan = describe_gradient<convolution_backward_weights>(attributes(), forward_desc(n), kAlgorithm, x(n), any_filter(),
+                                                                      bias_vector(), y(n), strides(), pads(), pads());
     FilterGradient result;
     const desc layout = plan.diff_weights_desc();
     result.plan = Plan(convolution_backward_weights(plan), plan.scratchpad_desc());
@@ -187,7 +198,17 @@ HostPlan::HostPlan(const Problem& problem, bool has_bias, bool relu) : state(std
 HostPlan::~HostPlan() = default;
 
 void HostPlan::parameters_changed() {
-  state->forward_filter.current = state->backward_filter.current = state->own_filter_current = state->own_rotated_current = false;
+  for (LaidOutFilter& filter : state->filters) filter.current = false;
+  state->own_filter_current = state->own_rotated_current = false;
+}
+
+HostPlan::KernelNames HostPlan::kernel_names(int64_t n) {
+  const HostKernel* const own = state->own;
+  if (!own)
+    return {state->forward_plan(n).plan.kernel_name(), state->backward_input_plan(n).plan.kernel_name(),
+            state->backward_filter_plan(n).plan.kernel_name()};
+  if (own->backward_input || own->rotates_filter) return {own->name, own->name, own->name};
+  return {own->name, state->backward_input_plan(n).plan.kernel_name(), own->name};
 }
 
 template <class Arguments>
@@ -213,9 +234,9 @@ void run_host(const Forward& a) {
     }
     return state.own->forward(state.problem, a.n, a.x, state.own_filter.data(), a.bias, state.relu, a.y);
   }
-  Plan& plan = state.forward_plan(a.n);
+  auto& [plan, filter] = state.forward_plan(a.n);
   plan.set(0, a.x);
-  plan.set(1, state.forward_filter.get(a.filter));
+  plan.set(1, filter->get(a.filter));
   plan.set(2, a.y);
   if (state.has_bias) plan.set(3, a.bias);
   plan.execute("a convolution");
@@ -233,9 +254,9 @@ void run_host(const BackwardInput& a) {
     state.own_rotated_current = true;
     return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
   }
-  Plan& plan = state.backward_input_plan(a.n);
+  auto& [plan, filter] = state.backward_input_plan(a.n);
   plan.set(0, a.dy);
-  plan.set(1, state.backward_filter.get(a.filter));
+  plan.set(1, filter->get(a.filter));
   plan.set(2, a.dx);
   plan.execute("a convolution's input gradient");
 }

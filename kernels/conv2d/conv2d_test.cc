@@ -282,6 +282,40 @@ TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
   }
 }
 
+// With AVX-512, oneDNN prefers other filter layouts for one sample than for several. Threads meet the sizes in different orders.
+const Problem kLayersOfOnednn[] = {{14, 14, 32, 32, 5, 5, 1, 2}, {7, 7, 32, 64, 5, 5, 1, 2}, {16, 16, 16, 32, 3, 3, 2, 1},
+                                   {8, 8, 32, 64, 1, 1, 2, 0},   {4, 4, 64, 96, 1, 1, 1, 0}, {12, 12, 3, 24, 7, 7, 1, 3}};
+const std::vector<int64_t> kOrdersOfBatchSizes[] = {{1, 2, 8, 9, 33}, {33, 9, 8, 2, 1}, {8, 1, 33, 2, 9}};
+
+TEST(Conv2dHostUse, EarlierBatchSizesChangeNoKernel) {
+  for (const Problem& problem : kLayersOfOnednn)
+    for (const std::vector<int64_t>& order : kOrdersOfBatchSizes) {
+      HostPlan plan(problem, true, false);
+      for (const int64_t n : order) {
+        SCOPED_TRACE(fmt::format("h{}c{}k{}: {} samples, starting with {}", problem.h, problem.c, problem.k, n, order[0]));
+        const HostPlan::KernelNames got = plan.kernel_names(n), alone = HostPlan(problem, true, false).kernel_names(n);
+        EXPECT_EQ(got.forward, alone.forward);
+        EXPECT_EQ(got.backward_input, alone.backward_input);
+        EXPECT_EQ(got.backward_filter, alone.backward_filter);
+      }
+    }
+}
+
+TEST(Conv2dHostUse, EarlierBatchSizesChangeNoBit) {
+  for (const Problem& problem : kLayersOfOnednn)
+    for (const std::vector<int64_t>& order : kOrdersOfBatchSizes) {
+      HostPlan plan(problem, true, false);
+      for (const int64_t n : order) {
+        const auto stream = static_cast<uint32_t>(n);  // a new filter each time, so that a stale copy in any layout shows
+        const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), stream), normals<float>(problem.k, 2),
+                        normals<float>(problem.y_size(n), 3)};
+        const Outputs got = host_outputs(problem, &plan, n, in), alone = host_outputs(problem, nullptr, n, in);
+        for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias})
+          EXPECT_TRUE(same_bits((got.*member).span(), (alone.*member).span())) << n << " samples, starting with " << order[0];
+      }
+    }
+}
+
 TEST(Conv2dHostUse, PropagatesNan) {
   const Problem problem{8, 8, 3, 16, 3, 3, 1, 1};
   auto x = normals<float>(problem.x_size(1), 0);

@@ -85,4 +85,11 @@ void Plan::execute(const char* what) {
   });
 }
 
+std::string Plan::kernel_name() const {
+  const char* name = nullptr;
+  const dnnl_status_t status = dnnl_primitive_desc_query(primitive_.get_primitive_desc(), dnnl_query_impl_info_str, 0, &name);
+  REQUIRE(status == dnnl_success, "oneDNN: asking for a kernel's name failed (status {})", static_cast<int>(status));
+  return name;
+}
+
 }  // namespace skewbench::dnnl_support

@@ -8,6 +8,7 @@
 
 #include <dnnl.hpp>
 
+#include <string>
 #include <tuple>
 #include <type_traits>
 #include <utility>
@@ -77,6 +78,7 @@ class Plan {
   int bind(int dnnl_argument, const dnnl::memory::desc& desc);  ///< returns the slot
   void set(int slot, const void* address);                      ///< casts away const for oneDNN; inputs are not written
   void execute(const char* what);                               ///< synchronous; throws Error
+  std::string kernel_name() const;                              ///< oneDNN's, such as "jit:avx2"
 
  private:
   dnnl::primitive primitive_;

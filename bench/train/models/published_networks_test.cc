@@ -52,6 +52,36 @@ TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
 
 TEST_P(PublishedNetworks, HostMatchesReference) { expect_host_matches_reference(GetParam(), few(GetParam())); }
 
+/// The convolutions of all models at the sizes of the suite's datasets, each once. A layer with a norm has neither bias nor ReLU.
+std::vector<ConvLayer> convolutions_of_all_models() {
+  std::vector<ConvLayer> layers;
+  for (const Model& model : model_table())
+    for (const Shape input : {Shape{28, 28, 1}, Shape{32, 32, 3}})
+      for (const char* norm : {"none", model.has_norms ? "batch" : "none"}) {
+        const Architecture net = make_architecture(model.name, {.input = input, .norm = norm});
+        for (const LayerNode& node : net.nodes()) {
+          const auto* layer = std::get_if<ConvLayer>(&node.kind);
+          const auto is_same = [&](const ConvLayer& other) { return other.problem == layer->problem && other.relu == layer->relu; };
+          if (layer && std::ranges::none_of(layers, is_same)) layers.push_back(*layer);
+        }
+      }
+  return layers;
+}
+
+// oneDNN's reference kernels take over 100 ms a call. The sizes are a micro-batch, what --batch 9 leaves over, and a whole batch.
+TEST(Convolutions, NoModelGetsAReferenceKernel) {
+  for (const ConvLayer& layer : convolutions_of_all_models()) {
+    const conv2d::Problem& of = layer.problem;
+    conv2d::HostPlan plan(of, layer.bias >= 0, layer.relu);
+    for (const int64_t n : {8, 1, 33}) {
+      const conv2d::HostPlan::KernelNames names = plan.kernel_names(n);
+      for (const std::string& name : {names.forward, names.backward_input, names.backward_filter})
+        EXPECT_EQ(name.find("ref"), std::string::npos)
+            << fmt::format("{} for n{}h{}c{}k{}r{}stride{}", name, n, of.h, of.c, of.k, of.r, of.stride);
+    }
+  }
+}
+
 /// Runs samples that `worker` drew after `before` others.
 template <class T>
 HostResult<T> run_at(BasicNetwork<T>& network, const AlignedVector<T>& parameters, const Samples& samples, int worker, int64_t before) {
