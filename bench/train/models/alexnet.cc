@@ -3,15 +3,12 @@
 // Source: kevinhsieh/non_iid_dml, apps/caffe/examples/cifar10/5parts/alexnet_train_val.prototxt.template. Weights use Caffe's Xavier
 // initialisation, uniform in +-sqrt(3 / inputs). The last layer and all biases start at 0. All biases but the last have twice the
 // learning rate. The source has no norm; here --norm adds one after every convolution, in place of its bias.
-#include <cmath>
-
 #include "bench/train/models/models.h"
 
 namespace skewbench::train {
 namespace {
 
 void alexnet(Architecture& net, int classes) {
-  const auto xavier = [](int64_t inputs) { return Initial{Initial::uniform, std::sqrt(3.0 / static_cast<double>(inputs))}; };
   int at = 0, number = 0;
   const auto conv = [&](int64_t channels, int64_t size) {
     at = net.conv_norm("conv" + std::to_string(++number), at,
@@ -19,7 +16,7 @@ void alexnet(Architecture& net, int classes) {
                         .size = size,
                         .pad = size / 2,
                         .relu = true,
-                        .initial = xavier(size * size * net.shape(at).c),
+                        .initial = Initial::xavier(size * size * net.shape(at).c),
                         .bias_multipliers = {.lr = 2}});
   };
   const auto pool = [&](const char* name) {
@@ -33,7 +30,8 @@ void alexnet(Architecture& net, int classes) {
   conv(96, 3);
   conv(64, 3);
   pool("pool3");
-  at = net.linear("ip1", at, {.outputs = 512, .relu = true, .initial = xavier(net.shape(at).size()), .bias_multipliers = {.lr = 2}});
+  at = net.linear("ip1", at,
+                  {.outputs = 512, .relu = true, .initial = Initial::xavier(net.shape(at).size()), .bias_multipliers = {.lr = 2}});
   at = net.dropout("dropout", at, 0.5);
   net.linear("ip2", at, {.outputs = classes});
 }

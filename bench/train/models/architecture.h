@@ -4,6 +4,7 @@
 // index of its output: activations are numbered, 0 is the input, and a layer reads earlier ones.
 #pragma once
 
+#include <cmath>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -30,6 +31,9 @@ struct Shape {
 struct Initial {
   enum Kind { normal, uniform, constant } kind = constant;
   double value = 0;
+
+  /// Caffe's Xavier initialisation of weights with this fan-in.
+  static Initial xavier(int64_t inputs) { return {uniform, std::sqrt(3.0 / static_cast<double>(inputs))}; }
 };
 
 /// The optimiser's multipliers of one tensor.
@@ -154,6 +158,7 @@ class Architecture {
   void finish();
 
   bool has_norm() const { return norm_->append != nullptr; }
+  const char* norm_name() const { return norm_->name; }
   int64_t groups() const { return groups_; }
   bool frozen_statistics() const { return frozen_statistics_; }
   /// True if a sample's activations depend on the rest of its batch, which rules out micro-batches.

@@ -5,7 +5,6 @@
 // classifiers after blocks 4a and 4d add their losses with weight 0.3 in training. The source has response norms; here any other --norm
 // follows every convolution and replaces its bias.
 #include <algorithm>
-#include <cmath>
 
 #include "bench/train/models/models.h"
 
@@ -22,7 +21,6 @@ constexpr Inception kBlocks[] = {
     {"4e", 256, 160, 320, 32, 128, 128}, {"5a", 256, 160, 320, 32, 128, 128}, {"5b", 384, 192, 384, 48, 128, 128}};
 
 void googlenet(Architecture& net, int classes) {
-  const auto xavier = [](int64_t inputs) { return Initial{Initial::uniform, std::sqrt(3.0 / static_cast<double>(inputs))}; };
   const auto conv = [&](const std::string& name, int input, int64_t channels, int64_t size, int64_t stride = 1) {
     return net.conv_norm(name, input,
                          {.channels = channels,
@@ -30,7 +28,7 @@ void googlenet(Architecture& net, int classes) {
                           .stride = stride,
                           .pad = size / 2,
                           .relu = true,
-                          .initial = xavier(size * size * net.shape(input).c),
+                          .initial = Initial::xavier(size * size * net.shape(input).c),
                           .initial_bias = {Initial::constant, 0.2},
                           .bias_multipliers = {.lr = 2, .decay = 0}});
   };
@@ -43,7 +41,7 @@ void googlenet(Architecture& net, int classes) {
     return !net.has_norm() ? net.response_norm(name, input, 5, 1e-4f, 0.75f) : input;
   };
   const auto linear = [&](const std::string& name, int input, Architecture::LinearOptions how) {
-    how.initial = xavier(net.shape(input).size());
+    how.initial = Initial::xavier(net.shape(input).size());
     how.bias_multipliers = {.lr = 2, .decay = 0};
     return net.linear(name, input, how);
   };

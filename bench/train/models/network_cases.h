@@ -152,10 +152,11 @@ inline std::vector<Case> cases_of_every_norm(Shape lenet, Shape resnet, Shape fl
 inline const std::vector<Case> kTiny = cases_of_every_norm({12, 13, 2}, {8, 6, 3}, {4, 4, 3});
 
 /// The papers' networks, on nearly the smallest images that they accept.
-inline const Case kPublished[] = {{"vgg11", "none", {17, 17, 3}},     {"vgg11_half", "none", {17, 17, 1}},
-                                  {"vgg19", "none", {17, 17, 1}},     {"alexnet", "none", {12, 12, 3}},
-                                  {"googlenet", "none", {17, 17, 3}}, {"resnet18", "evo_norm_first", {9, 9, 3}},
-                                  {"resnet50", "group", {8, 8, 3}},   {"resnet152", "group", {4, 4, 3}},
-                                  {"lenet5", "none", {12, 16, 1}},    {"lenet5_unpadded", "batch", {16, 16, 3}}};
+inline const Case kPublished[] = {{"vgg11", "none", {17, 17, 3}},           {"vgg11_half", "none", {17, 17, 1}},
+                                  {"vgg19", "none", {17, 17, 1}},           {"alexnet", "none", {12, 12, 3}},
+                                  {"googlenet", "none", {17, 17, 3}},       {"resnet18", "evo_norm_first", {9, 9, 3}},
+                                  {"resnet50", "group", {8, 8, 3}},         {"resnet152", "group", {4, 4, 3}},
+                                  {"lenet5", "none", {12, 16, 1}},          {"lenet5_unpadded", "batch", {16, 16, 3}},
+                                  {"resnet20_quagmire", "group", {8, 8, 3}}};
 
 }  // namespace skewbench::train::network_cases

@@ -35,8 +35,12 @@ TEST(Network, ParameterCounts) {
   EXPECT_EQ(count("resnet20", "batch", {32, 32, 3}), 272474);
   EXPECT_EQ(count("alexnet", "none", {32, 32, 3}), 765738);
   EXPECT_EQ(count("googlenet", "none", {32, 32, 3}), 6401870);
+  EXPECT_EQ(count("resnet20_quagmire", "batch", {32, 32, 3}), 280938);
   // Published, RelaySum.
   EXPECT_EQ(count("vgg11", "none", {32, 32, 3}), 9750922);
+  EXPECT_EQ(count("vgg11_relaysum", "none", {32, 32, 3}), 9750922);
+  // Published as 60.2 million, ScaDLES: torchvision's count, although the images are small and have 10 classes.
+  EXPECT_EQ(count("resnet152_scadles", "batch", {32, 32, 3}), 60192808);
   // torchvision's.
   auto count_1000 = [](const char* model, const char* norm) {
     return make_architecture(model, {.input = {224, 224, 3}, .classes = 1000, .norm = norm}).layout().parameters();
@@ -325,6 +329,9 @@ TEST(Network, RejectsInvalidOptions) {
             "images of 16x40 are too small for this network: pool5 gets 1x3 pixels but needs 2x2");
   EXPECT_THROW(architecture_of({"alexnet", "none", {11, 11, 3}}), Error);
   for (const char* norm : {"evo_norm_first", "batch_renorm"}) EXPECT_THROW(architecture_of({"resnet18", norm, {8, 8, 3}, true}), Error);
+  for (const char* norm : {"none", "evo_norm"}) EXPECT_THROW(architecture_of({"resnet20_quagmire", norm, {8, 8, 3}}), Error);
+  EXPECT_THROW(architecture_of({"resnet20_quagmire", "batch", {8, 6, 3}}), Error);
+  EXPECT_THROW(make_architecture("resnet152_scadles", {.input = {32, 32, 3}, .classes = 1001}), Error);
   EXPECT_THROW(find_norm("groups"), Error);
   const Case c{"logistic", "none", {4, 4, 1}};
   EXPECT_THROW(Network(architecture_of(c), {{1, 2}, {1, 2}}, Kernels::host), Error);

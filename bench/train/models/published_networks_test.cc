@@ -52,12 +52,98 @@ TEST_P(PublishedNetworks, GradientMatchesFiniteDifferences) {
 
 TEST_P(PublishedNetworks, HostMatchesReference) { expect_host_matches_reference(GetParam(), few(GetParam())); }
 
+/// Calls check(tensor, its initial values) for each tensor of a network on CIFAR-10's images.
+template <class Check>
+void for_initial_tensors(const char* model, const char* norm, Check check) {
+  const Architecture net = architecture_of({model, norm, {32, 32, 3}});
+  std::vector<float> parameters(static_cast<std::size_t>(net.layout().size()));
+  net.initial_parameters(1, parameters.data());
+  for (const Tensor& tensor : net.layout().tensors()) {
+    SCOPED_TRACE(fmt::format("{} of {}", tensor.name, model));
+    check(tensor, std::span<const float>(parameters.data() + tensor.offset, static_cast<std::size_t>(tensor.length)));
+  }
+}
+
+void expect_constant(std::span<const float> values, float constant) { EXPECT_EQ(std::ranges::count(values, constant), std::ssize(values)); }
+
+/// Allows four standard errors of the estimated deviation.
+void expect_deviation(std::span<const float> values, double deviation) {
+  double squares = 0;
+  for (const double value : values) squares += value * value;
+  const auto count = static_cast<double>(values.size());
+  EXPECT_NEAR(std::sqrt(squares / count), deviation, 4 * deviation / std::sqrt(2 * count));
+}
+
+void expect_uniform(std::span<const float> values, double bound) {
+  expect_deviation(values, bound / std::sqrt(3.0));
+  EXPECT_LE(std::max(std::ranges::max(values), -std::ranges::min(values)), static_cast<float>(bound));
+}
+
+TEST(AuthorsRules, Vgg11OfRelaysum) {
+  for_initial_tensors("vgg11_relaysum", "none", [](const Tensor& tensor, std::span<const float> values) {
+    if (tensor.name.starts_with("fc")) expect_uniform(values, 1 / std::sqrt(512.0));
+    else if (tensor.kind == TensorKind::bias) expect_constant(values, 0);
+    else expect_deviation(values, std::sqrt(2.0 / static_cast<double>(9 * tensor.rows)));
+  });
+}
+
+TEST(AuthorsRules, Resnet20OfTheQuagmire) {
+  for_initial_tensors("resnet20_quagmire", "batch", [](const Tensor& tensor, std::span<const float> values) {
+    if (tensor.kind == TensorKind::weight) {
+      expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
+      EXPECT_EQ(tensor.decay_multiplier, 2);
+    } else if (tensor.kind == TensorKind::bias) {
+      expect_constant(values, 0);
+      EXPECT_EQ(tensor.decay_multiplier, 0);
+    } else if (tensor.kind != TensorKind::running_statistic) {
+      expect_constant(values, tensor.kind == TensorKind::norm_scale ? 1 : 0);
+      EXPECT_EQ(tensor.decay_multiplier, 1);
+    }
+  });
+  const Architecture net = architecture_of({"resnet20_quagmire", "batch", {32, 32, 3}});
+  int additions = 0, relus = 0;
+  for (const LayerNode& node : net.nodes()) {
+    const auto* norm = std::get_if<NormLayer>(&node.kind);
+    if (!norm) continue;
+    additions += node.residual >= 0;
+    relus += norm->relu;
+    EXPECT_FALSE(norm->relu && node.residual >= 0) << node.name;
+  }
+  EXPECT_EQ(additions, 9);
+  EXPECT_EQ(relus, 10);
+}
+
+TEST(AuthorsRules, AlexnetAndGooglenetOfTheQuagmire) {
+  for_initial_tensors("alexnet", "none", [](const Tensor& tensor, std::span<const float> values) {
+    if (tensor.kind == TensorKind::bias || tensor.name.starts_with("ip2")) expect_constant(values, 0);
+    else expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
+  });
+  for_initial_tensors("googlenet", "none", [](const Tensor& tensor, std::span<const float> values) {
+    if (tensor.kind == TensorKind::bias) expect_constant(values, tensor.name.ends_with("classifier.bias") ? 0 : 0.2f);
+    else expect_uniform(values, std::sqrt(3.0 / static_cast<double>(tensor.columns)));
+  });
+}
+
+TEST(AuthorsRules, Resnet152OfScadles) {
+  const Architecture net = architecture_of({"resnet152_scadles", "batch", {32, 32, 3}});
+  const LayerNode& stem_pool = *std::ranges::find(net.nodes(), "stem.pool", &LayerNode::name);
+  EXPECT_EQ(net.shape(stem_pool.output).h, 8);
+  EXPECT_EQ(net.shape(net.activations() - 1).size(), 1000);
+  for_initial_tensors("resnet152_scadles", "batch", [](const Tensor& tensor, std::span<const float> values) {
+    if (tensor.name.starts_with("fc")) expect_uniform(values, 1 / std::sqrt(2048.0));
+    if (tensor.name == "stem.conv.weight") expect_deviation(values, std::sqrt(2.0 / (7 * 7 * 64)));
+    if (tensor.kind == TensorKind::norm_scale) expect_constant(values, 1);
+  });
+}
+
 /// The convolutions of all models at the sizes of the suite's datasets, each once. A layer with a norm has neither bias nor ReLU.
 std::vector<ConvLayer> convolutions_of_all_models() {
   std::vector<ConvLayer> layers;
   for (const Model& model : model_table())
     for (const Shape input : {Shape{28, 28, 1}, Shape{32, 32, 3}})
-      for (const char* norm : {"none", model.has_norms ? "batch" : "none"}) {
+      for (const std::string norm : {"none", "batch"}) {
+        const bool is_supported = norm == "none" ? model.name != "resnet20_quagmire" : model.has_norms;
+        if (!is_supported) continue;
         const Architecture net = make_architecture(model.name, {.input = input, .norm = norm});
         for (const LayerNode& node : net.nodes()) {
           const auto* layer = std::get_if<ConvLayer>(&node.kind);

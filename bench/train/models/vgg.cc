@@ -1,10 +1,10 @@
 // VGG-11 and VGG-19 (Simonyan and Zisserman, 2015): stages of 3x3 convolutions with ReLU, each followed by 2x2 max pooling.
 //
-//   vgg11       as the RelaySum paper trains it, without norm: epfml/relaysgd; the same in epfml/quasi-global-momentum,
-//               code/pcode/models/vgg.py. 9,750,922 parameters at 32x32x3
-//   vgg11_half  vgg_scaling 8 there: half as many channels, and one linear layer
-//   vgg19       torchvision's: 143,667,240 parameters at 224x224x3 and 1,000 classes. torchvision pools smaller images to 7x7 pixels
-//               before the linear layers, which for 32x32 repeats a single pixel 49 times; here that pixel is used once
+//   vgg11           epfml/quasi-global-momentum, code/pcode/models/vgg.py, without norm. 9,750,922 parameters at 32x32x3
+//   vgg11_half      vgg_scaling 8 there: half as many channels, and one linear layer
+//   vgg11_relaysum  epfml/relaysgd: vgg11, but the biases of its convolutions start at 0
+//   vgg19           torchvision's: 143,667,240 parameters at 224x224x3 and 1,000 classes. torchvision pools smaller images to 7x7 pixels
+//                   before the linear layers, which for 32x32 repeats a single pixel 49 times; here that pixel is used once
 // A norm follows each convolution and replaces its bias. Pooling uses ceil mode, so sizes such as 28x28 work too.
 #include <algorithm>
 #include <cmath>
@@ -37,8 +37,8 @@ int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, b
 
 constexpr int64_t kDepths11[] = {1, 1, 2, 2, 2}, kDepths19[] = {2, 2, 4, 4, 4};
 
-void vgg11(Architecture& net, int classes) {
-  int at = convolutions(net, kDepths11, 64, true);
+void vgg11(Architecture& net, int classes, bool random_bias) {
+  int at = convolutions(net, kDepths11, 64, random_bias);
   for (const char* name : {"fc1", "fc2"}) {
     at = net.dropout(std::string(name) + ".dropout", at, 0.5);
     const Initial initial = uniform(net.shape(at).size());
@@ -63,12 +63,13 @@ void vgg19(Architecture& net, int classes) {
   net.linear("fc3", at, {.outputs = classes, .initial = initial});
 }
 
-const RegisteredModel kVgg11({"vgg11",
-                              "eight convolutions and three linear layers with dropout, as in the RelaySum paper; needs 17x17 pixels",
-                              vgg11});
+const RegisteredModel kVgg11({"vgg11", "eight convolutions and three linear layers with dropout; needs 17x17 pixels",
+                              [](Architecture& net, int classes) { vgg11(net, classes, /*random_bias=*/true); }});
+const RegisteredModel kVgg11Relaysum({"vgg11_relaysum", "vgg11 as in the RelaySum paper: the biases of its convolutions start at 0",
+                                      [](Architecture& net, int classes) { vgg11(net, classes, /*random_bias=*/false); }});
 const RegisteredModel kVgg11Half({"vgg11_half", "half-width VGG-11 with one linear layer, as in the quasi-global momentum paper",
                                   vgg11_half});
-const RegisteredModel kVgg19({"vgg19", "sixteen convolutions and three linear layers with dropout: torchvision's, as in the ScaDLES paper",
+const RegisteredModel kVgg19({"vgg19", "sixteen convolutions and three linear layers with dropout: torchvision's, without its 7x7 pooling",
                               vgg19});
 
 }  // namespace
