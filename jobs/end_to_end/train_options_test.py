@@ -18,7 +18,9 @@ IMAGES = RANDOM.randint(0, 256, (N, *SHAPE), dtype=np.uint8)
 TEST_LABELS = np.arange(200) % N
 TEST_IMAGES = (0.3 * IMAGES[TEST_LABELS] + RANDOM.uniform(0, 178, (200, *SHAPE))).astype(np.uint8)
 PIXELS = {"-1..1": lambda images: images / 127.5 - 1, "0..1": lambda images: images / 255,
-          "0..255-mean": lambda images: images - np.average(IMAGES, axis=0, weights=SHARDS)}
+          "0..255-mean": lambda images: images - np.average(IMAGES, axis=0, weights=SHARDS),
+          "relaysum": lambda images: (images / 255 - [0.4914, 0.4822, 0.4465]) / [0.2023, 0.1994, 0.2010],
+          "imagenet": lambda images: (images / 255 - [0.485, 0.456, 0.406]) / [0.229, 0.224, 0.225]}
 RING = sum(np.roll(np.eye(N), shift, axis=0) for shift in (-1, 0, 1)) / 3
 UNMIXED = {"eval-point": "before_mixing", "eval-gossip": "2"}
 

@@ -17,7 +17,8 @@ const std::vector<OptionGroup>& case_options() {
         {"init", "published",
          "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch (biases too)."},
         {"pixels", "standard",
-         "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean training image)."},
+         "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean training image) | "
+         "relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of torchvision's networks)."},
         {"augment", "none",
          "Augmentation: none | mirror | crop:PAD | mirror+crop:PAD | resized_crop (resizes a box of 8 to 100 % of the image, and mirrors). "
          "Determined by seed, worker, sample and pass."},

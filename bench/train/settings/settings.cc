@@ -280,7 +280,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.kernels.precision = read_precision(settings);
   exchange::require_transport(options.text("exchange"), settings.on_device);
   one_of(options, "init", {"published", "fan-in", "pytorch"});
-  one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean"});
+  one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
   REQUIRE(has_images || options.text("init") != "pytorch", "--init pytorch initialises layers; {} has none", options.text("model"));
   REQUIRE(has_images || options.text("pixels") == "standard", "--pixels {} scales images; {} has none", options.text("pixels"),
           options.text("model"));

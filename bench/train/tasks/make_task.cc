@@ -56,6 +56,25 @@ std::vector<float> mean_image(const partitions::Dataset& dataset) {
   return mean;
 }
 
+/// The arguments of torchvision's Normalize: red, green and blue on a scale of 0 to 1.
+struct ColourStatistics {
+  double mean[3], deviation[3];
+};
+// epfml/relaysgd, tasks/cifar.py. These deviations are below CIFAR-10's, so the pixels are 1.2 to 1.3 times as large as `standard` ones.
+constexpr ColourStatistics kRelaysumColours{{0.4914, 0.4822, 0.4465}, {0.2023, 0.1994, 0.2010}};
+constexpr ColourStatistics kImagenetColours{{0.485, 0.456, 0.406}, {0.229, 0.224, 0.225}};
+
+InputTransform normalised_by(const ColourStatistics& colours, const std::string& pixels, const partitions::Dataset& dataset) {
+  REQUIRE(dataset.channel_mean.size() == 3, "--pixels {} needs images with 3 channels; those of {} have {}", pixels, dataset.name,
+          dataset.channel_mean.size());
+  InputTransform transform;
+  for (int c = 0; c < 3; ++c) {
+    transform.mean.push_back(static_cast<float>(255 * colours.mean[c]));
+    transform.scale.push_back(static_cast<float>(1 / (255 * colours.deviation[c])));
+  }
+  return transform;
+}
+
 /// Wraps a host task for vectors on a device, by copying them to the host and back. `--device cuda --kernels ref` uses it to verify the
 /// device's updates and messages bit for bit against a host run.
 class CopyThroughTask : public Task<float> {
@@ -97,6 +116,8 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
   if (pixels == "-1..1") return {per_channel(127.5f), per_channel(1 / 127.5f)};
   if (pixels == "0..1") return {per_channel(0), per_channel(1 / 255.0f)};
   if (pixels == "0..255-mean") return {mean_image(dataset), std::vector<float>(static_cast<std::size_t>(dataset.shape.bytes()), 1)};
+  if (pixels == "relaysum") return normalised_by(kRelaysumColours, pixels, dataset);
+  if (pixels == "imagenet") return normalised_by(kImagenetColours, pixels, dataset);
   InputTransform transform;
   for (std::size_t c = 0; c < dataset.channel_mean.size(); ++c) {
     REQUIRE(dataset.channel_std[c] > 0, "channel {} of {} is constant at {} and cannot be scaled to unit variance: {}", c, dataset.name,
