@@ -50,14 +50,15 @@ def split_file(options, build):
     """Returns the driver's --skew for options with `skew = "split:NAME"`, and writes the file if it is missing."""
     from partitions import published_splits  # other sweeps need neither NumPy nor h5py
 
-    name, dataset = options["skew"].removeprefix("split:"), published_splits.DATASET
-    if options.get("dataset") != dataset or not {"seed", "workers"} <= set(options):
-        raise SweepError(f"the skew split:{name} needs a sweep file that states 'seed', 'workers' and the dataset {dataset}")
+    name = options["skew"].removeprefix("split:")
+    if not {"dataset", "seed", "workers"} <= set(options):
+        raise SweepError(f"the skew split:{name} needs a sweep file that states 'dataset', 'seed' and 'workers'")
     try:
-        workers, seed = int(options["workers"]), int(options["seed"])
-        path = WORK / f"results/splits/n{workers}/{name}-seed{seed}.h5"
+        dataset, workers, seed = options["dataset"], int(options["workers"]), int(options["seed"])
+        path = WORK / f"results/splits/{dataset}/n{workers}/{name}-seed{seed}.h5"
         if not path.exists():
-            published_splits.write(path, name, published_splits.read_labels(options.get("data"), build), workers, seed)
+            labels = published_splits.read_labels(dataset, options.get("data"), build)
+            published_splits.write(path, name, dataset, labels, workers, seed)
     except (ValueError, OSError) as error:
         raise SweepError(f"split:{name} cannot be made: {error}") from None
     return f"file:{path}"

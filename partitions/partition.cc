@@ -73,6 +73,20 @@ Partition groups_partition(const Request& r) {
   return partition;
 }
 
+/// Removes the held-out samples from the shards, and renumbers the others by their position in `kept`, which is sorted.
+Partition without_held_out(const Partition& whole, const std::vector<int64_t>& kept) {
+  Partition rest;
+  for (const std::vector<int64_t>& shard : whole) {
+    std::vector<int64_t>& remaining = rest.emplace_back();
+    for (const int64_t sample : shard) {
+      const auto place = std::ranges::lower_bound(kept, sample);
+      if (place != kept.end() && *place == sample) remaining.push_back(place - kept.begin());
+    }
+    REQUIRE(!remaining.empty(), "all {} samples of worker {} are held out", shard.size(), rest.size() - 1);
+  }
+  return rest;
+}
+
 Partition partition_of_file(const Request& r) {
   PartitionFile file = read_partition_file(r.text);
   std::size_t samples = 0;
@@ -80,8 +94,10 @@ Partition partition_of_file(const Request& r) {
   REQUIRE(file.dataset == r.dataset, "{} is a partition of {}, not {}", r.text, file.dataset, r.dataset);
   REQUIRE(std::ssize(file.partition) == r.workers, "{} is a partition of {} over {} workers, not {}", r.text, file.dataset,
           file.partition.size(), r.workers);
-  REQUIRE(samples == r.labels.size(), "{} is a partition of {} samples of {}, which has {}", r.text, samples, file.dataset,
-          r.labels.size());
+  const bool has_holdout = r.samples && !r.samples->train.places.empty();
+  const std::size_t all = r.labels.size() + (has_holdout ? r.samples->test.labels.size() : 0);
+  REQUIRE(samples == all, "{} is a partition of {} samples of {}, which has {}", r.text, samples, file.dataset, all);
+  if (has_holdout) return without_held_out(file.partition, r.samples->train.places);
   return std::move(file.partition);
 }
 

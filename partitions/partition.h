@@ -20,7 +20,8 @@ struct Dataset;
 
 /// Partitions samples 0 .. labels.size()-1 over `workers`. `spec` is a --skew value from the table in partition.cc.
 ///
-/// A partition file must match the name `dataset` and the numbers of samples and workers. `samples` is for partitioners that need more than
+/// A partition file must match the name `dataset` and the numbers of samples and workers. If `samples` went through hold_out(), the file
+/// describes the whole training set, and its shards lose the held-out samples. `samples` is for partitioners that need more than
 /// labels. "Equal" shards differ in size by at most one, with the larger ones first. The same arguments give the same partition everywhere.
 /// Throws for an unknown or malformed spec, a label outside [0, classes), workers < 1, more workers than samples, or an empty shard.
 Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers, uint64_t seed,
