@@ -65,9 +65,9 @@ class PublishedFilesTest(FolderTest):
 class SweepTest(FolderTest):
     def test_a_table_makes_the_cases_that_fill_it(self):
         table, (defaults, grids) = published.load_table("relaysum-table2"), published.as_sweep("relaysum-table2", {"batch": 4}, True)
-        self.assertEqual((defaults["model"], defaults["batch"], defaults["eval-full"]), ("vgg11", 4, 2))
+        self.assertEqual((defaults["model"], defaults["batch"], defaults["eval-full"]), ("vgg11_relaysum", 4, 2))
         self.assertEqual(len(grids), 2 * len(table.cells))  # at the published rate and at a tuned one
-        self.assertIn({"algorithm": "relaysgd", "topology": "double_binary_trees", "momentum": "0", "skew": "dirichlet-published:0.1",
+        self.assertIn({"algorithm": "relaysgd", "topology": "double_binary_trees", "momentum": "0", "skew": "split:relaysum-0.1",
                        "seed": [1, 2, 3], "lr": "0.6"}, grids)
 
     def test_the_sweep_overrides_the_table(self):
@@ -115,7 +115,7 @@ class SweepTest(FolderTest):
         path = self.folder / "sweep.toml"
         path.write_text(f"{small}\n[tune]\nlr = [0.1, 0.2]\n")
         self.assertEqual(len(sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases), 26)
-        path.with_suffix(".rates.toml").write_text('"algorithm=d2 momentum=0 skew=dirichlet-published:1 topology=ring" = 0.07\n')
+        path.with_suffix(".rates.toml").write_text('"algorithm=d2 momentum=0 skew=split:relaysum-1 topology=ring" = 0.07\n')
         cases = sweep_file.read(path, sweep_cases.TRAIN.resolve()).cases
         self.assertEqual(len(cases), 27)
         self.assertEqual(sum(case.config["lr"] == "0.07" for case in cases), 1)
