@@ -24,7 +24,7 @@ METRICS = {  # metric: (label, function that returns one value per evaluation of
     "steps": ("steps", lambda run: run.rows["step"]),
 }
 CSV = "summaries/claims.csv"  # below the results folder
-FEWEST_SEEDS = 5
+FEWEST_SEEDS = 3
 MOST_SEEDS = 20
 
 

@@ -16,6 +16,7 @@ from jobs import idle, launch
 from jobs.campaign_programs import CHECKPOINTS, RESULTS, SHORT
 
 GRACE = 20  # seconds for a last checkpoint
+LARGEST_SHARED = 50e6  # bytes of a checkpoint that is copied for git; GitHub warns about larger files
 _reading = threading.Lock()  # read_run() forks
 
 
@@ -78,6 +79,14 @@ class CampaignRun:
         except (OSError, ValueError):
             return {}
 
+    def _share(self, checkpoint):
+        """Replaces the run's files in the tracked folder with this checkpoint and its cost, unless it is too large for git."""
+        if checkpoint.stat().st_size > LARGEST_SHARED:
+            return
+        _copy(checkpoint, self.tracked)
+        _copy(self.cost_file, self.tracked)
+        self.remove(self.tracked, keep=(checkpoint.name, self.cost_file.name))
+
     def execute(self, cores, is_long, checkpoint_minutes, control):
         """Runs to the end. Raises tune.Interrupted after a stop, and sweep_file.SweepError after a failure."""
         ranks = min(cores, int(self.case.config["workers"]))
@@ -97,9 +106,7 @@ class CampaignRun:
                 self.cost_file.write_text(json.dumps(before | {processor: round(before.get(processor, 0) + seconds, 2)}) + "\n")
                 if is_long and latest:
                     with contextlib.suppress(FileNotFoundError):  # the driver has just replaced it
-                        _copy(latest, self.tracked)
-                        _copy(self.cost_file, self.tracked)
-                        self.remove(self.tracked, keep=(latest.name, self.cost_file.name))
+                        self._share(latest)
 
         with single_rank_environment() if ranks == 1 else contextlib.nullcontext(launch.environment()) as environment:
             running = idle.Process(command, self.log, environment, sweep_file.ROOT, forks=ranks > 1)

@@ -17,6 +17,7 @@ from jobs.campaign_fixture import TRAIN, InARepository
 
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
 OTHER_RATE = '[[ $* = *--out* ]] && set -- --lr 0.1 "$@"'  # a program that computes different results
+from partitions import published_splits
 
 
 class Queue(InARepository):
@@ -192,7 +193,7 @@ class Stopping(InARepository):
         self.campaign(cores=1)
         self.assertEqual(len(self.lines()), 3)
 
-    def test_a_long_run_takes_all_cores_and_continues_in_another_clone(self):
+    def interrupt_a_long_run(self):
         stop_at_once = "import os, signal as s, sys; s.pthread_sigmask(0, [s.SIGUSR1]); os.kill(os.getpid(), s.SIGUSR1)"
         self.revise(f'[[ $PWD = */first && $* = *"--seed 2"* ]] && '
                     f'exec "{sys.executable}" -c "{stop_at_once}; os.execv(sys.argv[1], sys.argv[1:])" "$train" "$@"')
@@ -201,6 +202,9 @@ class Stopping(InARepository):
         self.rewrite(core_seconds="40000")
         self.environment["MPIRUN"] = " ".join(launch.find_launcher(TRAIN).command)
         self.campaign(code=1)
+
+    def test_a_long_run_takes_all_cores_and_continues_in_another_clone(self):
+        self.interrupt_a_long_run()
         self.queue("seed = 2", one_in=1)
         self.clone()
         cost, checkpoint = sorted(self.root.glob("results/campaign/checkpoints/*/*"))
@@ -210,8 +214,36 @@ class Stopping(InARepository):
         self.assertGreaterEqual(float(self.lines("core_seconds")[1]), 5000)
         self.assertFalse(cost.exists() or checkpoint.exists())
 
+    def test_a_checkpoint_that_is_too_large_for_git_stays_local(self):
+        script = self.root / "jobs/campaign_run.py"
+        script.write_text(script.read_text().replace("LARGEST_SHARED = 50e6", "LARGEST_SHARED = 100"))
+        self.interrupt_a_long_run()
+        self.assertTrue(list(self.root.glob("results/runs/campaign/*/*.checkpoint")))
+        self.assertFalse(list(self.root.glob("results/campaign/checkpoints/*/*")))
+
 
 class CommittedQueue(unittest.TestCase):
+    def configs(self, item):
+        """Returns the options of the cases of an item, in the order of its parts."""
+        tables = [table for table in campaign_queue.load()["part"] if table["item"] == item]
+        parts = [campaign_queue.Part(table, sweep_file.SweepFile(sweep_file.ROOT / table["sweep"], TRAIN)) for table in tables]
+        return [case.config for part in parts for case in part.cases + [case for _, _, case in part.untuned]]
+
+    def test_the_items_of_the_papers_have_their_cases(self):
+        self.assertEqual([len(self.configs(item)) for item in (5, 6, 7, 8)], [4 + 1, 2 * 2 * 3 * 3, 8, 4 * 2])
+        self.assertEqual([config["skew"] for config in self.configs(7)], ["label-mod"] * 4 + ["iid"] * 4)
+        self.assertEqual({config["algorithm"] for config in self.configs(7) if config["norm"] == "batch"}, {"fedavg"})
+
+    def test_figure_4_has_two_runs_in_the_authors_set_up(self):
+        try:
+            published_splits.read_labels("cifar10", build=TRAIN.parent.parent)
+        except ValueError as error:
+            self.skipTest(str(error))
+        found = [[config[name].partition("@")[0] for name in ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")]
+                 for config in self.configs(9)]
+        self.assertEqual(found, [["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
+                                 ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"]])
+
     def test_one_case_in_twenty_is_drawn(self):
         ledger = campaign_queue.Ledger([], TRAIN, campaign_queue.load()["repeat-one-in"])
         self.assertAlmostEqual(sum(ledger.is_drawn(f"train:seed{seed}") for seed in range(20000)), 1000, delta=100)
