@@ -102,7 +102,7 @@ class LinesTest(ExampleRuns):
         self.assertEqual((result_table.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
         self.assertIsNotNone(figures.accuracy_against_payload(view))
 
-    def test_runs_at_chance_level_are_counted_apart(self):
+    def test_runs_at_chance_level_count_and_are_shown_as_failed(self):
         stated = [options for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml")
                   if options["algorithm"].startswith(("dpa", "d2")) and options["skew"] == "split:dpa-0.01" and options["seed"] < 3]
         for options in stated:
@@ -111,19 +111,20 @@ class LinesTest(ExampleRuns):
             run.rows["full"][-5:] = 1
             self.add(run)
         block = table.published_block("dpa-fashion-mnist", self.runs, lines=self.path)
-        count = "/0.01, same rate: chance level in 1 of 3 runs; the others reach 75.0 ± 7.07 n=2"
-        self.assertEqual([note for note in block.notes if "chance level in" in note],
-                         [f"DPA{count}. By the mean of all runs, the cell would be UNDECIDED", f"D2, lazy weights{count}"])
-        self.assertRegex(next(row for row in block.rows if row[:2] == ["DPA", "0.01"])[-2], r"^survivors -8\.15 ")
+        rows = {row[0]: dict(zip(block.header, row)) for row in block.rows if row[1] == "0.01"}
+        self.assertEqual([rows[label]["failed"] for label in ("DPA", "D2, lazy weights", "tracking")], ["1 of 3", "1 of 3", ""])
+        mean = (70 + 100 / run.class_histogram.shape[1] + 80) / 3
+        self.assertEqual(rows["DPA"]["difference"].split()[0], f"{mean - 83.15:+.2f}")
 
     def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
         options = {"dataset": "quadratics", "algorithm": "relaysgd", "topology": "chain", "workers": 6, "momentum": 0, "weight-decay": 0}
-        for seed, rate, rows in ((1, 2 * 0.78125, 3), (2, 2 * 0.8984375, 3), (2, 2 * 0.78125, 2)):  # the last is the rate of another seed
+        for seed, rate, rows in ((1, 2 * 0.78125, 3), (2, 2 * 0.8984375, 3), (2, 2 * 0.78125, 2),  # the rate of another seed
+                                 (12, 2 * 0.8984375, 3)):  # the paper has 10 seeds, so this one takes the second rate again
             self.add(self.run_of([[np.nan]] * 9, {**options, "seed": seed, "lr": rate}, lowest_loss=3,
                                  loss_of_average=[3 + 6e-7] * rows + [3 + 4e-7] * (9 - rows)))
         self.assertEqual(campaign_lines.read(self.path)[0]["step"], "0 30 80")
         rows = self.rows("relaysum-figure2")
-        self.assertEqual([rows["RelaySGD, chain", "6", rate][0] for rate in ("same", "own")], ["30.0 ± 0.00 n=2", "20.0 n=1"])
+        self.assertEqual([rows["RelaySGD, chain", "6", rate][0] for rate in ("same", "own")], ["30.0 ± 0.00 n=3", "20.0 n=1"])
         sweep = sweep_cases.Sweep("s", self.folder, list(campaign_lines.cases(self.path).values()))
         self.assertIn("0123abc", report_html.page(sweep, result_table.Grid(sweep.cases), [], "", []))
 

@@ -15,7 +15,7 @@ PUBLISHED = ROOT / "results" / "published"
 TABLES = ROOT / "analysis" / "tables"
 SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME; NAME-small.toml is its laptop version
 FIELDS = ("paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
-          "epochs,source").split(",")
+          "std_kind,seeds,epochs,source").split(",")
 RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")  # one rate for all seeds, or one per seed separated by |
 ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # metric: k of its top-k accuracy
 STEPS = "steps@"  # steps to the optimum of quadratics; as in the paper, each seed uses its best learning rate
@@ -48,13 +48,19 @@ class Cell:
     differs: dict  # {aspect: the paper's choice} that no option can express; such cells are never comparable
     own: dict  # the options of `ours` and `setup` that not all cells of the table share
     seeds: list  # the seeds that we run
-    rates: dict  # {seed: the published learning rate}, under None if all seeds share it; empty if it is not known
+    rates: list  # the published learning rates: one for all seeds, one for each published seed, or none
     last: int  # number of final evaluations to average
     epoch: float  # epoch to compare at; None for the end of the run
 
     @property
     def counts_points(self):
         return self.metric in ACCURACIES
+
+    def rate_of(self, seed):
+        """Returns the published learning rate for one of our seeds, or None. Seeds beyond the paper's take its rates again, in turn."""
+        if not self.rates:
+            return None
+        return self.rates[(seed - self.seeds[0]) % len(self.rates)]
 
 
 @dataclass
@@ -128,7 +134,7 @@ def _read_table(name, path):
             keys = {"last": 1, "epoch": None, **content, **column, **row}
             seeds = keys["seeds"] if isinstance(keys["seeds"], list) else list(range(1, keys["seeds"] + 1))
             ours, extra = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
-            rates = _rates(found[0], extra.pop("lr", ""), seeds, keys)
+            rates = _rates(found[0], extra.pop("lr", ""), keys)
             allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
             table.cells.append(Cell(row["label"], column["label"], found[0], keys["metric"], keys["margin"], allowed if row["ours"] else {},
                                     {**setup, **extra}, content.get("differs", {}), {**extra, **closest(ours)}, seeds, rates,
@@ -136,15 +142,24 @@ def _read_table(name, path):
     return table
 
 
-def _rates(entry, otherwise, seeds, keys):
+def _rates(entry, otherwise, keys):
     """Returns Cell.rates from a row of the CSV. Rates of quadratics count only if the table says how they convert to ours."""
     stated = RATE.search(entry.get("hyperparams", ""))
     rates = (stated[1] or stated[2] if stated else otherwise).split("|")
     if not rates[0] or keys["metric"].startswith(STEPS) and "rate_factor" not in keys:
-        return {}
+        return []
     if "rate_factor" in keys:
         rates = [str(keys["rate_factor"] * float(rate)) for rate in rates]
-    return dict(zip(seeds if len(rates) > 1 else [None], rates))
+    return rates
+
+
+def _at_published_rates(cell, options, seeds):
+    """Returns the grids that run `options` at the cell's published learning rates."""
+    if len(cell.rates) <= 1:
+        return [{**options, "lr": rate} for rate in cell.rates]
+    if not isinstance(seeds, list):
+        seeds = [seeds]
+    return [{**options, "lr": cell.rate_of(seed), "seed": seed} for seed in seeds]
 
 
 def as_sweep(name, overrides, tunes):
@@ -156,8 +171,7 @@ def as_sweep(name, overrides, tunes):
             options = {"seed": cell.seeds, **cell.own, **baseline}
             options = {key: value for key, value in options.items() if key not in overrides}
             if "lr" not in overrides and not (tunes and cell.metric.startswith(STEPS)):
-                grids += [{**options, "lr": rate} | ({} if seed is None else {"seed": seed}) for seed, rate in cell.rates.items()
-                          if seed in (None, overrides.get("seed", seed))]
+                grids += _at_published_rates(cell, options, overrides.get("seed", cell.seeds))
             grids += [options] if tunes or "lr" in overrides else []
     if not grids:
         raise BadTable(f"{name} has no published learning rates: its sweep needs 'lr' in [defaults] or a [tune] table")

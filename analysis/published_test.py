@@ -26,6 +26,12 @@ class PublishedFilesTest(FolderTest):
         self.assertIn(("qsgd.csv", "2.8n+32"), others)
         self.assertEqual(len(others), 9)
 
+    def test_seeds_and_kinds_of_spread_are_well_formed(self):
+        for path in published.PUBLISHED.glob("*.csv"):
+            for row in published.read_csv(path):
+                self.assertIn(row["std_kind"], ("", "sample", "population", "interval") if row["std"] else ("",), path.name)
+                self.assertRegex(row["seeds"], r"^\d*$", path.name)
+
     def test_another_header_is_refused(self):
         path = self.folder / "other.csv"
         path.write_text("a,b\n1,2\n")
@@ -74,6 +80,11 @@ class SweepTest(FolderTest):
         defaults, grids = published.as_sweep("relaysum-table2", {"lr": 0.02, "seed": 7}, False)
         self.assertEqual((defaults["lr"], defaults["seed"]), (0.02, 7))
         self.assertFalse([grid for grid in grids if "lr" in grid or "seed" in grid])
+
+    def test_seeds_beyond_the_published_ones_take_their_rates_again(self):
+        _, grids = published.as_sweep("relaysum-figure2", {"seed": [1, 2, 11, 12]}, False)
+        rates = [float(grid["lr"]) for grid in grids if (grid["topology"], grid["workers"]) == ("chain", "6")]
+        self.assertEqual(rates, [2 * 0.78125, 2 * 0.8984375] * 2)
 
     def test_a_sweep_inherits_and_overrides_defaults(self):
         (self.folder / "a.toml").write_text('like = "relaysum-table2-small"\ndefaults.batch = 3\n')

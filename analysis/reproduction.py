@@ -40,7 +40,7 @@ def own_cases(table, cell, cases):
     for case in cases:
         if cell.ours and case.run is not None and fits(table, cell, case):
             seed = int(case.options["seed"])
-            is_same = same(case.options["lr"], cell.rates.get(seed, cell.rates.get(None))) and "lr" not in replaced(table, case)
+            is_same = same(case.options["lr"], cell.rate_of(seed)) and "lr" not in replaced(table, case)
             seeds = groups.setdefault((SAME if is_same else TUNED, re.sub(ignored, "", case.name)), {})
             if not (best_rates and seed in seeds and number(cell, seeds[seed]) <= number(cell, case)):
                 seeds[seed] = case  # a seed that ran twice counts once
@@ -60,6 +60,13 @@ def differences(cell, case):
 
 def number(cell, case):
     return claims.number_of(case.run, cell.metric, cell.last, cell.epoch)
+
+
+def has_failed(cell, case):
+    """Returns whether a run diverged, or its accuracy is within a point of chance level."""
+    if cell.counts_points:  # a diverged run scores at chance level
+        return number(cell, case) <= claims.chance_level(case.run, cell.metric) + 1
+    return case.run.diverged
 
 
 def _on_whole_test_set(cell, run):
@@ -83,7 +90,7 @@ class Comparison:
         self.table, self.cases, self.differ, self.outdated = table, cases, {}, 0
         self.matches = [(cell, own_cases(table, cell, cases)) for cell in table.cells]
         self.rates = [name for name in (SAME, TUNED) if any(name in own for _, own in self.matches)]
-        self.outcomes = [(cell, {rate: self._outcome(cell, rate, group) for rate, group in own.items()}) for cell, own in self.matches]
+        self.outcomes = [(cell, {rate: self._outcome(cell, group) for rate, group in own.items()}) for cell, own in self.matches]
 
     def block(self, only_run=False):
         """Returns one row per published cell and rate. `only_run` omits cells without a run, and gives None if none remain."""
@@ -94,9 +101,9 @@ class Comparison:
                  *own.get(rate, Outcome(NOT_RUN if cell.ours else NO_METHOD)).texts()]
                 for rate in self.rates or [SAME] for cell, own in self.outcomes if rate in own or not only_run]
         header = ["", self.table.axis, *["rate"] * both, "published", f"ours, {self.rates[0]} rate" if len(self.rates) == 1 else "ours",
-                  "verdict", "difference" + " in %" * (not any(cell.counts_points for cell in self.table.cells)), "seeds needed"]
-        while not any(row[-1] for row in rows):
-            header, rows = header[:-1], [row[:-1] for row in rows]
+                  "verdict", "difference" + " in %" * (not any(cell.counts_points for cell in self.table.cells)), "failed",
+                  "seeds needed"]
+        header, rows = _without_empty_columns(header, rows, 2 + both)
         shown = [case for _, own in self.matches for group in own.values() for case in group]
         notes = sampling_notes(case.run.worker_counts for case in shown if any(cell.counts_points for cell in self.table.cells))
         notes += campaign_lines.notes(shown)
@@ -120,6 +127,8 @@ class Comparison:
                 where = f"make rerun LINE={case.run.line}" if isinstance(case.run, campaign_lines.LineRun) else case.run.path.name
                 rows.append([rate, seed, case.options["lr"], f"{outcomes[rate].values.get(seed, math.nan):.5g}", where])
             notes.append(f"ours, {rate} rate: " + "; ".join(filter(None, outcomes[rate].texts()[:3])))
+            if outcomes[rate].failed:
+                notes[-1] += f"; {outcomes[rate].failures} runs failed"
         notes += campaign_lines.notes(case for group in own.values() for case in group) + self._missing_notes([cell])
         return layout.Block(f"{self.table.name}: {name}", ["rate", "seed", "lr", "ours", "run"], rows, 2, notes)
 
@@ -144,7 +153,7 @@ class Comparison:
         return [f"missing runs: {len(runs)}" + ("" if math.isnan(seconds) else f", an estimated {papers.core_hours(seconds)} core-hours")
                 + "".join(f". Data: {text}" for text in data) + ". Command: " + f"make tune {sweep}, then " * tunes + f"make sweep {sweep}"]
 
-    def _outcome(self, cell, rate, group):
+    def _outcome(self, cell, group):
         self.outdated += sum(case.outdated for case in group)
         found = differences(cell, group[0])
         group, against = [case for case in group if case.finished] or group, self.table.against
@@ -162,13 +171,10 @@ class Comparison:
         if not values:
             return Outcome(f"no {closest(against).get('algorithm', 'baseline')}")
         is_ratio = bool(against) and not cell.counts_points
+        failed = sum(has_failed(cell, case) for case in group if int(case.options["seed"]) in values)
         if found:
-            return Outcome(NOT_COMPARABLE, verdict.summary(list(values.values()), is_ratio), values)
-        return verdict.judge(cell, values, [case.run.diverged for case in group], is_ratio, rate == SAME, self._chance(cell, group))
-
-    def _chance(self, cell, group):
-        """Returns the accuracy of guessing in %, or NaN if the cell holds no accuracy."""
-        return claims.chance_level(group[0].run, cell.metric) if cell.counts_points and not self.table.against else math.nan
+            return Outcome(NOT_COMPARABLE, verdict.summary(list(values.values()), is_ratio), values, failed)
+        return verdict.judge(cell, values, failed, is_ratio)
 
     def _difference_text(self, difference):
         (key, theirs, ours), where = difference, self.differ[difference]
@@ -188,7 +194,7 @@ class Comparison:
                  f"ours: {' / '.join(counted)}; mean ± standard deviation of n seeds"
                  + "; a diverged run scores at chance level" * any(cell.counts_points for cell in table.cells),
                  f"{AGREES}: the whole 95 % interval of ours minus published is within {' / '.join(margins)}; {OFF}: none of it is; "
-                 f"{UNDECIDED}: neither; lower, higher: the interval excludes zero", *self._verdict_notes(), *self._chance_notes()]
+                 f"{UNDECIDED}: neither; lower, higher: the interval excludes zero", *self._verdict_notes()]
         if table.against:
             notes.append(f"ours are relative to the same case with {' '.join(table.against.values())}: accuracy as ours minus baseline, "
                          "cost as baseline divided by ours")
@@ -196,34 +202,52 @@ class Comparison:
             notes.append("not published, so assumed: " + ", ".join(f"{key} {value}" for key, value in table.assumed.items()))
         return notes + table.notes
 
-    def _chance_notes(self):
-        """Yields a note for each cell in which some runs, but not all, end within a point of chance level. Its mean describes neither."""
-        for (cell, own), (_, outcomes) in zip(self.matches, self.outcomes):
-            for rate, one in outcomes.items():
-                if one.values and (learned := verdict.survivors(one.values.values(), self._chance(cell, own[rate]))):
-                    yield (f"{cell.row_label}/{cell.column_label}, {rate} rate: chance level in {len(one.values) - len(learned)} of "
-                           f"{len(one.values)} runs; the others reach {verdict.summary(learned, False)}"
-                           + (f". By the mean of all runs, the cell would be {one.simpler[0]}" if one.of_survivors else ""))
-
     def _verdict_notes(self):
-        """Returns notes on the intervals, on the seeds needed, and on rows that lie on one side of the paper."""
-        judged = [(cell, rate, one) for cell, own in self.outcomes for rate, one in own.items() if one.difference or one.reason]
-        kinds = {"paired: a t interval of the differences between seeds that share a learning rate" if one.is_paired
-                 else f"survivors: our runs above chance level. The cell is {OFF} if they are, or if too many runs fail; it cannot agree"
-                 if one.of_survivors else "difference: with Welch's interval, from our seeds and the paper's"
-                 if verdict.published_sample(cell).count < math.inf
-                 else "a published value without a known spread and number of seeds counts as exact" for cell, _, one in judged}
-        notes, rows = sorted(kinds), {}
-        if reasons := {one.reason for *_, one in judged} - {""}:
-            notes.append("seeds needed: our total for a verdict, if our mean and spread stay as they are" + "".join(
-                f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons - {verdict.MORE_SEEDS}))
-        for cell, rate, one in judged:
-            rows.setdefault(f"{cell.row_label} at the {rate} rate", []).extend(one.difference[:1])
-        if shifted := [f"{row} ({min(found):+.1f} to {max(found):+.1f})" for row, found in rows.items()
-                       if len(found) >= 5 and min(found) * max(found) > 0]:  # fewer cells are often on one side by chance
-            notes.append("all differences of a row have one sign: " + "; ".join(shifted))
-        return notes + [f"the seeds of a cell: make table TABLE={self.table.name} CELL='{cell.row_label}/{cell.column_label}'"
-                        for cell, *_ in judged[:1]]
+        """Returns notes on the columns after the verdict, and on rows that lie on one side of the paper."""
+        outcomes = [(cell, rate, one) for cell, own in self.outcomes for rate, one in own.items()]
+        judged = [(cell, rate, one) for cell, rate, one in outcomes if one.difference or one.reason]
+        notes = sorted({_interval_note(cell) for cell, _, _ in judged})
+        if any(one.failed for _, _, one in outcomes):
+            notes.append("failed: runs that diverged, or ended within a point of chance level. They count like all others")
+        notes += _seeds_needed_notes({one.reason for _, _, one in judged})
+        notes += _one_sign_notes(judged)
+        if judged:
+            cell = judged[0][0]
+            notes.append(f"the seeds of a cell: make table TABLE={self.table.name} CELL='{cell.row_label}/{cell.column_label}'")
+        return notes
+
+
+def _interval_note(cell):
+    if verdict.published_sample(cell).count == math.inf:
+        return "a published value without a known spread and number of seeds counts as exact"
+    return "difference: with Welch's interval, from our seeds and the paper's"
+
+
+def _seeds_needed_notes(reasons):
+    """Returns a note that explains these keys of verdict.REASONS, or no note."""
+    if not any(reasons):
+        return []
+    sentences = ["seeds needed: our total for a verdict, if our mean and spread stay as they are"]
+    sentences += [f"'{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons and key != verdict.MORE_SEEDS]
+    return [". ".join(sentences)]
+
+
+def _one_sign_notes(judged):
+    """Returns a note on the rows whose differences all have one sign, or no note. `judged` holds (cell, rate, Outcome)."""
+    rows = {}
+    for cell, rate, one in judged:
+        rows.setdefault(f"{cell.row_label} at the {rate} rate", []).extend(one.difference[:1])
+    shifted = [f"{row} ({min(found):+.1f} to {max(found):+.1f})" for row, found in rows.items()
+               if len(found) >= 5 and min(found) * max(found) > 0]  # fewer cells are often on one side by chance
+    if not shifted:
+        return []
+    return ["all differences of a row have one sign: " + "; ".join(shifted)]
+
+
+def _without_empty_columns(header, rows, labels):
+    """Returns the header and the rows with only the first `labels` columns and those that have an entry."""
+    kept = [place for place in range(len(header)) if place < labels or any(row[place] for row in rows)]
+    return [header[place] for place in kept], [[row[place] for place in kept] for row in rows]
 
 
 def margin_text(cell):

@@ -93,6 +93,7 @@ class CompareTest(FolderTest):
     def test_a_diverged_run_counts_as_chance_accuracy(self):
         self.write(SETUP, 0.80, verdict="DIVERGED")
         self.assertEqual(self.rows()[0]["BSP, GroupNorm", "iid"], ["78.9", "10.0 n=1", "UNDECIDED"])
+        self.assertRegex(self.rows()[1], r"-68.90 +1 of 1")
 
     def test_a_sweep_shows_the_published_cells_that_belong_to_it(self):
         self.write({"dataset": "fashion_mnist"}, 0.80)

@@ -35,11 +35,6 @@ class Sample(NamedTuple):
         """Returns the Sample of one or more values."""
         return cls(float(np.mean(values)), float(np.std(values, ddof=1)) if len(values) > 1 else math.nan, len(values))
 
-    @property
-    def lowest(self):
-        """The lowest value that any seed can have had (Samuelson, 1968). NaN for an exact number, whose seeds are unknown."""
-        return self.mean - self.deviation * (self.count - 1) / math.sqrt(self.count)
-
 
 def difference(ours, theirs):
     """Returns (middle, low, high) of the 95 % interval for the difference of two means (Welch, 1947). One seed leaves it unbounded."""
@@ -59,11 +54,6 @@ def judge(ours, theirs, margins):
     if margins[0] <= low and high <= margins[1]:
         return AGREES
     return OFF if high < margins[0] or low > margins[1] else UNDECIDED
-
-
-def fails_more_often(survived, runs, others):
-    """Returns whether `survived` of `runs` are significantly fewer than all of `others` (Fisher's exact test, one-sided, 2.5 %)."""
-    return math.prod((survived + place) / (runs + place) for place in range(1, others + 1)) < 0.025
 
 
 def seeds_needed(ours, theirs, margins):

@@ -73,36 +73,50 @@ def _methods(results):
 
 
 def _measure(cell):
-    return "accuracy" if cell.counts_points else "step count" if cell.metric.startswith(published.STEPS) else "saving"
+    if cell.counts_points:
+        return "accuracy"
+    if cell.metric.startswith(published.STEPS):
+        return "step count"
+    return "saving"
 
 
 def _explain(results, reason):
-    """Returns a phrase for each distinct reason(result), with its count unless all share it."""
+    """Returns a phrase for each distinct reason(result), with its count unless all share it. A reason may contain {methods}."""
     groups = _grouped(results, reason)
-    return [f"in {len(group)}, " * (len(groups) > 1) + text.format(methods=_methods(group)) for text, group in groups.items()]
+    phrases = []
+    for text, group in groups.items():
+        count = f"in {len(group)}, " if len(groups) > 1 else ""
+        phrases.append(count + text.format(methods=_methods(group)))
+    return "; ".join(phrases)
 
 
-def _why_off(results):
-    def reason(result):
-        if result.worst.difference and verdict.published_sample(result.cell).count == math.inf:
-            return "the paper gives one number without a spread ({methods})"
-        rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.verdict == OFF)
-        return f"our {_measure(result.cell)} is {result.worst.side or 'different'} at {rates} ({{methods}})"
+def _why_off(result):
+    worst = result.worst
+    rates = [RATES[rate] for rate, one in result.outcomes.items() if one.verdict == OFF]
+    only = "only " if len(rates) < len(result.outcomes) else ""
+    text = f"our {_measure(result.cell)} is {worst.side or 'different'} {only}at {' and '.join(rates)}"
+    if worst.difference and verdict.published_sample(result.cell).count == math.inf:
+        text = "the paper gives one number without a spread"
+    if worst.failed:
+        text += f", and {worst.failures} runs fail"
+    return text + " ({methods})"
 
-    own_rates_only = all(SAME in result.outcomes and result.outcomes[SAME].verdict != OFF for result in results)
-    return "; ".join(_explain(results, reason)) + f". None is off at {RATES[SAME]}" * own_rates_only
+
+def _why_undecided(result):
+    reason = result.worst.reason
+    text = verdict.REASONS.get(reason, "there is no number to compare")
+    if reason == verdict.MISSED:
+        rates = [RATES[rate] for rate, one in result.outcomes.items() if one.reason == reason]
+        text += f" at {' and '.join(rates)} ({{methods}})"
+    return text
 
 
-def _why_undecided(results):
-    def reason(result):
-        key = result.worst.reason
-        text = verdict.REASONS.get(verdict.AT_MARGIN if key == verdict.ALL_PAIRED else key, "there is no number to compare")
-        rates = " and ".join(RATES[rate] for rate, one in result.outcomes.items() if one.reason == key)
-        return text + {verdict.RUNS_FAIL: " ({methods})", verdict.MISSED: f" at {rates} ({{methods}})"}.get(key, "")
-
+def _explain_undecided(results):
+    text = _explain(results, _why_undecided)
     shifted = sum(any(one.side for one in result.outcomes.values()) for result in results)
-    remark = f". Across these groups, {shifted} differ significantly from the paper, but perhaps by less than the margin"
-    return "; ".join(_explain(results, reason)) + remark * bool(shifted)
+    if shifted:
+        text += f". Across these groups, {shifted} differ significantly from the paper, but perhaps by less than the margin"
+    return text
 
 
 def _repeats(lines):
@@ -147,7 +161,7 @@ class Scoreboard:
         margins = " or ".join(dict.fromkeys(f"{reproduction.margin_text(result.cell)} of {_measure(result.cell)}" for result in self.run))
         verdicts = _grouped(self.results, lambda result: result.worst.verdict)
         reasons = {AGREES: lambda results: f"ours is within a margin of {margins}, with 95 % confidence ({_methods(results)})",
-                   OFF: _why_off, UNDECIDED: _why_undecided, NOT_RUN: self._why_not_run}
+                   OFF: lambda results: _explain(results, _why_off), UNDECIDED: _explain_undecided, NOT_RUN: self._why_not_run}
         notes = [f"{len(verdicts[name])} {word}: {reasons[name](verdicts[name])}." for name, word in COUNTED.items() if verdicts[name]]
         return layout.Block("", ["published results, at full scale", *COUNTED.values()],
                             [[label, *_counts(group)] for label, group in begun.items()], 1, notes)
@@ -172,11 +186,6 @@ class Scoreboard:
                      f"{sum(map(cells.get, self.comparisons)) - len(counted)} that read the same runs as another cell ({_tally(others)})"
                      + "".join(f"; {cells[table.name]} of {table.name}, which nearly repeats {table.repeats}"
                                for table in self.tables if table.repeats))
-        for place, rule in enumerate(("without pairing seeds or judging failed runs apart", "with the published means taken as exact")):
-            verdicts = [{rate: one.simpler[place] if one.simpler else one.verdict for rate, one in result.outcomes.items()}
-                        for result in self.run]
-            notes.append(f"{rule}, the total would be {_tally([min(own.values(), key=WORST_FIRST.index) for own in verdicts])}. "
-                         f"Results with two rates, at the paper's: {_tally([own[SAME] for own in verdicts if len(own) > 1])}")
         rows.append(["total", *_counts(self.results), ""])
         return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], rows, 1, notes + self.repeats)
 

@@ -1,11 +1,9 @@
 """Tests intervals against SciPy's values, the reading of published spreads, and how the scoreboard counts verdicts."""
 
 import collections
-import dataclasses
 import math
 import unittest
 
-import numpy as np
 from numpy.testing import assert_allclose
 
 from analysis import layout, published, reproduction, samples, scoreboard, verdict
@@ -17,7 +15,7 @@ def cell_of(table, row, column):
 
 
 def judge(cell, numbers, **more):
-    return verdict.judge(cell, dict(enumerate(numbers, 1)), [False] * len(numbers), **more)
+    return verdict.judge(cell, dict(enumerate(numbers, 1)), **more)
 
 
 class SamplesTest(unittest.TestCase):
@@ -46,45 +44,31 @@ class VerdictTest(unittest.TestCase):
                                ("qgm-introduction", "ring, 16 workers", "alpha 1", (88.88, 0, math.inf))):
             assert_allclose(verdict.published_sample(cell_of(*where)), wanted, rtol=1e-3, err_msg=str(where))
 
-    def test_only_seeds_that_share_a_rate_are_paired(self):
+    def test_spreads_come_from_the_columns_and_not_from_the_text(self):
+        cell = cell_of("dpa-fashion-mnist", "DPA", "0.1")
+        cell.published |= {"std_kind": "sample", "seeds": "7"}
+        self.assertEqual(verdict.published_sample(cell), (90.13, 0.26, 7))
+
+    def test_seeds_at_published_rates_get_the_two_sample_interval(self):
         cell, steps = cell_of("relaysum-figure2", "D2, ring", "12"), [46, 35, 45, 50, 36, 42, 43, 44, 54, 49]
-        assert_allclose(judge(cell, steps).difference[1:], [-9.14883223, 15.18131483])  # ttest_ind(equal_var=False), in % of 43.1
-        assert_allclose(judge(cell, steps, at_published_rates=True).difference[1:], [-1.41324399, 7.44572659])  # ttest_rel
-        self.assertFalse(judge(cell_of("relaysum-figure2", "all-reduce", "12"), steps, at_published_rates=True).is_paired)
+        assert_allclose(judge(cell, steps).difference[1:], [-9.149, 15.181], atol=0.01)  # ttest_ind(equal_var=False), in % of 43.1
+        self.assertEqual(judge(cell, steps * 10).verdict, "UNDECIDED")  # more seeds than the paper has rates
 
     def test_undecided_has_a_reason_and_a_side(self):
         for row, numbers, wanted in (("DSGD", [85.9, 86, 86.1], ["UNDECIDED", "none: wide"]),
                                      ("tracking", [83.4, 83.5, 83.6], ["UNDECIDED, lower", "none: margin"]),
                                      ("QG-GUTm", [88.67, 89.67, 90.67], ["UNDECIDED", "7"])):
-            self.assertEqual(judge(cell_of("dpa-fashion-mnist", row, "0.1"), numbers).texts()[1::2], wanted)
+            self.assertEqual(judge(cell_of("dpa-fashion-mnist", row, "0.1"), numbers).texts()[1::3], wanted)
 
-    def test_a_method_that_sometimes_fails_is_not_off_from_itself(self):
-        random, cell, outcomes = np.random.default_rng(1), cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01"), []
-        for _ in range(300):
-            runs = np.where(random.random(103) < 0.2, 10, random.normal(77, 4, 103))
-            paper = {**cell.published, "value": str(runs[:3].mean()), "std": str(runs[:3].std())}
-            outcomes.append(judge(dataclasses.replace(cell, published=paper), runs[3:], chance=10))
-        self.assertLessEqual(np.mean([one.verdict == "OFF" for one in outcomes]), 0.05)
-        self.assertGreater(np.mean([one.simpler[0] == "OFF" for one in outcomes]), 0.3)  # Welch's interval alone
+    def test_failed_runs_count_in_the_interval_and_stand_beside_it(self):
+        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")  # 76.977 +- 3.128
+        _, word, difference, failed, _ = judge(cell, [77] * 33 + [10] * 7, failed=7).texts()
+        self.assertEqual((word, difference[:6], failed), ("OFF", "-11.70", "7 of 40"))
 
-    def test_survivors_and_failures_are_judged_apart(self):
-        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.1")  # 89.678 +- 0.273
-        for numbers, wanted in (([89.7] * 40, ["AGREES", ""]),
-                                ([89.7] * 39 + [10.9], ["UNDECIDED", "none: runs fail"]),
-                                ([70] * 39 + [10], ["OFF", ""]),  # a failure must not hide wrong survivors
-                                ([89.7] * 33 + [11.1] * 7, ["OFF", ""]),  # above chance level, so Welch's interval alone
-                                ([89.7] * 11 + [10] * 29, ["UNDECIDED", "100"]),  # fisher_exact: 0.0295
-                                ([89.7] * 10 + [10] * 30, ["OFF", ""]),  # 0.0232
-                                ([10] * 5, ["OFF", ""])):
-            outcome = judge(cell, numbers, chance=10)
-            self.assertEqual((outcome.texts()[1::2], outcome.reason == verdict.MORE_SEEDS), (wanted, wanted[1].isdigit()), numbers)
-
-    def test_failures_count_in_the_mean_if_the_paper_may_have_had_some(self):
-        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")
-        for seeds, wanted in (([77, 77, 12], True), ([77, 77, 10], False), ([], False)):
-            paper = {"value": str(np.mean(seeds or 77)), "std": str(np.std(seeds)) if seeds else ""}
-            outcome = judge(dataclasses.replace(cell, published=cell.published | paper), [77, 78, 10], chance=10)
-            self.assertEqual(outcome.of_survivors, wanted, seeds)
+    def test_published_divergence_agrees_if_all_runs_fail(self):
+        cell = cell_of("relaysum-table5", "D2 + momentum", "1 %")
+        for numbers, wanted in (([10, 10], "AGREES"), ([80, 80], "OFF"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")):
+            self.assertEqual(judge(cell, numbers, failed=numbers.count(10)).verdict, wanted, numbers)
 
     def test_ratios_are_averaged_by_their_logarithms(self):
         outcome = judge(cell_of("skewscout-savings", "AlexNet", "label 60 %"), [19.9, 4 * 19.9], is_ratio=True)
@@ -107,13 +91,18 @@ class ScoreboardTest(unittest.TestCase):
         cell, wide = cell_of("relaysum-figure2", "SGP", "12"), verdict.Outcome("UNDECIDED", reason=verdict.TOO_WIDE)
         results = [scoreboard.Result(None, cell, {"same": verdict.Outcome("UNDECIDED", reason=reason), "own": wide})
                    for reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.MISSED)]
-        self.assertRegex(scoreboard._why_undecided(results), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP")
+        self.assertRegex(scoreboard._explain_undecided(results), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP")
 
     def test_off_says_if_only_our_own_rates_cause_it(self):
         cell = cell_of("relaysum-figure2", "SGP", "12")
         for same, said in (("AGREES", True), ("OFF", False)):
             result = scoreboard.Result(None, cell, {"same": verdict.Outcome(same), "own": verdict.Outcome("OFF")})
-            self.assertEqual("None is off at the paper's" in scoreboard._why_off([result]), said)
+            self.assertEqual("only at learning rates that we tuned" in scoreboard._why_off(result), said)
+
+    def test_off_names_the_failed_runs(self):
+        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")
+        result = scoreboard.Result(None, cell, {"same": judge(cell, [77] * 33 + [10] * 7, failed=7)})
+        self.assertIn("is lower at the paper's learning rates, and 7 of 40 runs fail", scoreboard._why_off(result))
 
     def test_a_repeat_counts_only_if_all_its_lines_have_the_same_digits(self):
         lines = [collections.defaultdict(str, case=case, digest=digest) for case, digest in ("a1", "b1", "c1", "a1", "b1", "b2")]
