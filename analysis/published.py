@@ -45,7 +45,7 @@ class Cell:
     margin: float  # in points of accuracy, else in % of the published value
     ours: dict  # {option: allowed values, the published one first}; empty if the suite lacks the algorithm
     setup: dict  # {option: value} for the rest of the paper's set-up
-    differs: dict  # {aspect: the paper's choice} that no option can express; such cells are never comparable
+    no_verdict: list  # the reasons why no run can confirm or refute the published number; usually empty
     own: dict  # the options of `ours` and `setup` that not all cells of the table share
     seeds: list  # the seeds that we run
     rates: list  # the published learning rates: one for all seeds, one for each published seed, or none
@@ -115,7 +115,7 @@ def read_sweep(path, children=()):
 def _read_table(name, path):
     content = read_toml(path)
     if "like" in content:
-        content = {**read_toml(TABLES / f"{content['like']}.toml"), "notes": [], **content}
+        content = {**read_toml(TABLES / f"{content['like']}.toml"), "notes": [], "no_verdict": "", **content}
     entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
     shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
     small = SWEEPS / f"{name}-small.toml"
@@ -137,9 +137,17 @@ def _read_table(name, path):
             rates = _rates(found[0], extra.pop("lr", ""), keys)
             allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
             table.cells.append(Cell(row["label"], column["label"], found[0], keys["metric"], keys["margin"], allowed if row["ours"] else {},
-                                    {**setup, **extra}, content.get("differs", {}), {**extra, **closest(ours)}, seeds, rates,
+                                    {**setup, **extra}, _no_verdict(content, column, row), {**extra, **closest(ours)}, seeds, rates,
                                     keys["last"], keys["epoch"]))
     return table
+
+
+def _no_verdict(content, column, row):
+    """Returns Cell.no_verdict: the reasons of its table, its column and its row."""
+    reasons = [part["no_verdict"] for part in (content, column, row) if part.get("no_verdict")]
+    if not row["ours"]:
+        reasons.append("the suite lacks this method")
+    return reasons
 
 
 def _rates(entry, otherwise, keys):

@@ -67,6 +67,22 @@ class PublishedFilesTest(FolderTest):
             with self.assertRaisesRegex(published.BadTable, "t.toml lacks 'csv'"):
                 published.load_table("t")
 
+    def test_reasons_for_no_verdict_add_up_and_that_of_a_table_is_not_inherited(self):
+        (self.folder / "parent.toml").write_text("""
+            title = "t"
+            csv = "quagmire_cifar10_norms.csv"
+            metric = "accuracy"
+            margin = 1
+            seeds = 1
+            no_verdict = "table"
+            column = [{ label = "a", published = {} }, { label = "b", published = {}, no_verdict = "column" }]
+            row = [{ label = "c", ours = { workers = 2 } }, { label = "d", ours = { workers = 3 }, no_verdict = "row" }]""")
+        (self.folder / "child.toml").write_text('like = "parent"')
+        with mock.patch.object(published, "TABLES", self.folder):
+            parent, child = ([cell.no_verdict for cell in published.load_table(name).cells] for name in ("parent", "child"))
+        self.assertEqual(child, [[], ["column"], ["row"], ["column", "row"]])
+        self.assertEqual(parent, [["table", *reasons] for reasons in child])
+
 
 class SweepTest(FolderTest):
     def test_a_table_makes_the_cases_that_fill_it(self):

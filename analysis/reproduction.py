@@ -8,7 +8,7 @@ import numpy as np
 from analysis import campaign_lines, claims, layout, papers, result_table, verdict
 from analysis.published import STEPS, SWEEPS, BadTable, closest, read_sweep
 from analysis.result_table import same, sampling_notes
-from analysis.verdict import AGREES, NO_METHOD, NOT_COMPARABLE, NOT_RUN, OFF, UNDECIDED, Outcome
+from analysis.verdict import AGREES, NO_VERDICT, NOT_COMPARABLE, OFF, UNDECIDED, Outcome
 
 SAME, TUNED = "same", "own"  # the learning rate: the published one, or any other
 
@@ -54,7 +54,7 @@ def own_cases(table, cell, cases):
 def differences(cell, case):
     """Returns [(option, published, ours)] for deviations from the paper, ignoring the learning rate and epochs that do not count."""
     ignored = ("lr", "epochs") if cell.metric.startswith(STEPS) or cell.epoch else ("lr",)
-    return [(key, value, case.options.get(key, "")) for key, value in {**cell.setup, **closest(cell.ours), **cell.differs}.items()
+    return [(key, value, case.options.get(key, "")) for key, value in {**cell.setup, **closest(cell.ours)}.items()
             if key not in ignored and not same(case.options.get(key), value)]
 
 
@@ -98,7 +98,7 @@ class Comparison:
             return None
         both = len(self.rates) > 1
         rows = [[cell.row_label, cell.column_label, *[rate] * both, published_text(cell.published),
-                 *own.get(rate, Outcome(NOT_RUN if cell.ours else NO_METHOD)).texts()]
+                 *own.get(rate, verdict.without_runs(cell)).texts()]
                 for rate in self.rates or [SAME] for cell, own in self.outcomes if rate in own or not only_run]
         header = ["", self.table.axis, *["rate"] * both, "published", f"ours, {self.rates[0]} rate" if len(self.rates) == 1 else "ours",
                   "verdict", "difference" + " in %" * (not any(cell.counts_points for cell in self.table.cells)), "failed",
@@ -107,6 +107,7 @@ class Comparison:
         shown = [case for _, own in self.matches for group in own.values() for case in group]
         notes = sampling_notes(case.run.worker_counts for case in shown if any(cell.counts_points for cell in self.table.cells))
         notes += campaign_lines.notes(shown)
+        notes += _no_verdict_notes([cell for cell, own in self.outcomes if own or not only_run])
         if self.differ:
             notes.append(f"{NOT_COMPARABLE}: different set-up; published / ours: " + "; ".join(map(self._difference_text, self.differ)))
         if self.outdated:
@@ -130,6 +131,7 @@ class Comparison:
             if outcomes[rate].failed:
                 notes[-1] += f"; {outcomes[rate].failures} runs failed"
         notes += campaign_lines.notes(case for group in own.values() for case in group) + self._missing_notes([cell])
+        notes += _no_verdict_notes([cell])
         return layout.Block(f"{self.table.name}: {name}", ["rate", "seed", "lr", "ours", "run"], rows, 2, notes)
 
     def missing(self, cells):
@@ -215,6 +217,25 @@ class Comparison:
             cell = judged[0][0]
             notes.append(f"the seeds of a cell: make table TABLE={self.table.name} CELL='{cell.row_label}/{cell.column_label}'")
         return notes
+
+
+def _no_verdict_notes(cells):
+    """Returns a note for each reason why some of these cells get no verdict."""
+    notes = []
+    for reason in dict.fromkeys(reason for cell in cells for reason in cell.no_verdict):
+        affected = [cell for cell in cells if reason in cell.no_verdict]
+        if len(affected) == len(cells):
+            notes.append(f"{NO_VERDICT}: {reason}")
+        else:
+            notes.append(f"{NO_VERDICT} for {_places(affected, cells)}: {reason}")
+    return notes
+
+
+def _places(some, cells):
+    """Names `some` of the `cells`: a whole row by its label, any other cell as ROW/COLUMN."""
+    other_rows = {cell.row_label for cell in cells if cell not in some}
+    names = [f"{cell.row_label}/{cell.column_label}" if cell.row_label in other_rows else cell.row_label for cell in some]
+    return " and ".join(f"'{name}'" for name in dict.fromkeys(names))
 
 
 def _interval_note(cell):

@@ -46,6 +46,14 @@ class CompareTest(FolderTest):
         self.assertEqual([row[1:4] for row in block.rows], [[1, "0.01", "78.8"], [2, "0.01", "79"]])
         self.assertRaisesRegex(published.BadTable, "no cell 'BSP'", table.published_block, "quagmire-norms", self.folder, cell="BSP")
 
+    def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(self):
+        for seed, accuracy in enumerate([0.781, 0.782, 0.783], 1):  # these would agree
+            self.write({**SETUP, "algorithm": "gaia", "norm": "batch", "lr": "0.002", "seed": str(seed)}, accuracy)
+        rows, text = self.rows()
+        self.assertEqual(rows["Gaia, BatchNorm", "iid"], ["78.2", "78.2 ± 0.10 n=3", "NO VERDICT"])
+        self.assertEqual([rows[label, "iid"][2] for label in ("DGC, BatchNorm", "DGC, GroupNorm")], ["NO VERDICT", "NOT RUN"])
+        self.assertIn("NO VERDICT for 'Gaia, BatchNorm' and 'DGC, BatchNorm': another algorithm", " ".join(text.split()))
+
     def test_one_seed_is_undecided(self):
         self.write_as_published([0.789])
         self.assertEqual(self.rows()[0]["BSP, GroupNorm", "iid"], ["78.9", "78.9 n=1", "UNDECIDED"])
@@ -109,7 +117,7 @@ class CompareTest(FolderTest):
         self.write({**options, "seed": "2"}, 0.80)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])
         self.write(options, 0.80, payload_per_step=1000)
-        self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "10.0 n=1", "UNDECIDED"])
+        self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "10.0 n=1", "NO VERDICT"])
 
     def test_a_small_sweep_fills_the_cells_of_the_models_it_replaces(self):
         options = {**SETUP, "algorithm": "fedavg", "dataset": "fashion_mnist"}  # with LeNet and group norm

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from analysis import campaign_lines, layout, papers, published, reproduction, sweep_file, verdict
 from analysis.reproduction import SAME, TUNED
-from analysis.verdict import AGREES, NOT_RUN, OFF, UNDECIDED
+from analysis.verdict import AGREES, NO_VERDICT, NOT_RUN, OFF, UNDECIDED
 
-COUNTED = {AGREES: "agree", OFF: "off", UNDECIDED: "undecided", NOT_RUN: "not run"}
+COUNTED = {AGREES: "agree", OFF: "off", UNDECIDED: "undecided", NOT_RUN: "not run", NO_VERDICT: "no verdict"}
 WORST_FIRST = (OFF, UNDECIDED, AGREES)
 RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
 
@@ -26,9 +26,10 @@ class Result(NamedTuple):
     @property
     def worst(self):
         """The Outcome that counts. Of two undecided ones, it is the one with the graver reason."""
+        if not self.outcomes:
+            return verdict.without_runs(self.cell)
         reasons = [*reversed(verdict.REASONS), ""]
-        return min(self.outcomes.values(), key=lambda one: (WORST_FIRST.index(one.verdict), reasons.index(one.reason)),
-                   default=verdict.Outcome(NOT_RUN))
+        return min(self.outcomes.values(), key=lambda one: (WORST_FIRST.index(one.verdict), reasons.index(one.reason)))
 
     @property
     def paper(self):
@@ -40,9 +41,14 @@ class Result(NamedTuple):
 
 
 def results_of(comparison):
-    """Returns the Results of a table. Of the cells that read the same runs, the one at the latest epoch counts, or else the first."""
+    """Returns the Results of a table. Of the cells that read the same runs, only one counts.
+    It is one that can get a verdict, if there is any. Among those it is the one at the latest epoch, or else the first."""
+    def preference(pair):
+        cell, _ = pair
+        return bool(cell.no_verdict), -(cell.epoch or 0)
+
     found = {}
-    for cell, outcomes in sorted(comparison.outcomes, key=lambda pair: -(pair[0].epoch or 0)):
+    for cell, outcomes in sorted(comparison.outcomes, key=preference):
         if cell.published:
             judged = {rate: one for rate, one in outcomes.items() if one.verdict in WORST_FIRST}
             found.setdefault(frozenset(cell.own.items()) if cell.ours else id(cell), Result(comparison.table, cell, judged))
@@ -61,7 +67,7 @@ def _counts(results):
 
 
 def _tally(verdicts):
-    return ", ".join(f"{verdicts.count(name)} {word}" for name, word in COUNTED.items() if name != NOT_RUN)
+    return ", ".join(f"{verdicts.count(name)} {word}" for name, word in COUNTED.items() if name in WORST_FIRST)
 
 
 def _names(texts):
@@ -138,19 +144,16 @@ class Scoreboard:
         self.repeats = _repeats(campaign_lines.read(path))
         self.run = [result for result in self.results if result.outcomes]
 
-    def _seconds(self, results):
-        """Returns the core-seconds of the runs that these Results lack. Quadratics have no estimate, and take seconds each."""
-        costs = (papers.core_seconds(self.comparisons[name].missing([result.cell for result in group]))
-                 for name, group in _grouped(results, lambda result: result.table.name).items())
-        return sum(cost for cost in costs if not math.isnan(cost))
+    def _missing_runs(self):
+        """Returns {table name: the options of each run that it lacks}. Cells without a verdict and quadratics are left out."""
+        wanted = [result for result in self.results if not result.cell.no_verdict and not result.cell.metric.startswith(published.STEPS)]
+        missing = {name: self.comparisons[name].missing([result.cell for result in group])
+                   for name, group in _grouped(wanted, lambda result: result.table.name).items()}
+        return {name: runs for name, runs in missing.items() if runs}
 
-    def _why_not_run(self, results):
-        possible = [result for result in results if result.cell.ours and not result.cell.differs]
-        costs = [self._seconds(group) for group in _grouped(possible, lambda result: result.table.name).values()]
-        total, largest = map(papers.core_hours, (sum(costs), max(costs, default=0)))
-        return "; ".join(f"{count} {text}" for count, text in (
-            (len(possible), f"could run, in an estimated {total} core-hours ({largest} for the largest table)"),
-            (len(results) - len(possible), "need a network or method that the suite lacks")) if count)
+    def _why_not_run(self, _):
+        runs = [run for of_table in self._missing_runs().values() for run in of_table]
+        return f"they need an estimated {papers.core_hours(papers.core_seconds(runs))} core-hours"
 
     def brief(self):
         """Returns a row for each paper and dataset with a run, one for all others, and the reasons."""
@@ -161,20 +164,19 @@ class Scoreboard:
         margins = " or ".join(dict.fromkeys(f"{reproduction.margin_text(result.cell)} of {_measure(result.cell)}" for result in self.run))
         verdicts = _grouped(self.results, lambda result: result.worst.verdict)
         reasons = {AGREES: lambda results: f"ours is within a margin of {margins}, with 95 % confidence ({_methods(results)})",
-                   OFF: lambda results: _explain(results, _why_off), UNDECIDED: _explain_undecided, NOT_RUN: self._why_not_run}
+                   OFF: lambda results: _explain(results, _why_off), UNDECIDED: _explain_undecided, NOT_RUN: self._why_not_run,
+                   NO_VERDICT: lambda _: "the paper's set-up is not known, or the suite lacks its method or network"}
         notes = [f"{len(verdicts[name])} {word}: {reasons[name](verdicts[name])}." for name, word in COUNTED.items() if verdicts[name]]
         return layout.Block("", ["published results, at full scale", *COUNTED.values()],
                             [[label, *_counts(group)] for label, group in begun.items()], 1, notes)
 
     def by_table(self):
         """Returns a row for each table, grouped by paper, with notes on how results are counted."""
-        rows, notes = [], ["core-hours: an estimate for the missing runs; -: none are missing, or they are quadratics; "
-                           "no network: the suite lacks the paper's"]
+        rows, notes = [], []
         for paper, of_paper in _grouped(self.results, lambda result: result.paper).items():
-            rows.append([paper, *[""] * 5])
+            rows.append([paper, *[""] * len(COUNTED)])
             for name, group in _grouped(of_paper, lambda result: result.table.name).items():
-                seconds, differs = self._seconds(group), group[0].cell.differs
-                rows.append([f"  {name}", *_counts(group), f"no {_names(differs)}" if differs else papers.core_hours(seconds)])
+                rows.append([f"  {name}", *_counts(group)])
                 if both := [result for result in group if len(result.outcomes) > 1]:
                     notes.append(f"{name} ran at two rates, and the worse verdict counts. " + ". ".join(
                         f"At {text}: {_tally([result.outcomes[rate].verdict for result in both])}" for rate, text in RATES.items()))
@@ -186,18 +188,24 @@ class Scoreboard:
                      f"{sum(map(cells.get, self.comparisons)) - len(counted)} that read the same runs as another cell ({_tally(others)})"
                      + "".join(f"; {cells[table.name]} of {table.name}, which nearly repeats {table.repeats}"
                                for table in self.tables if table.repeats))
-        rows.append(["total", *_counts(self.results), ""])
-        return layout.Block("By table", ["", *COUNTED.values(), "core-hours"], rows, 1, notes + self.repeats)
+        rows.append(["total", *_counts(self.results)])
+        return layout.Block("By table", ["", *COUNTED.values()], rows, 1, notes + self.repeats)
+
+    def missing(self):
+        """Returns a row for each table that lacks runs, with their estimated cost."""
+        rows = [[name, len(runs), papers.core_hours(papers.core_seconds(runs))] for name, runs in self._missing_runs().items()]
+        notes = ["left out: cells without a verdict, and quadratics, which take seconds each"]
+        return layout.Block("Missing runs, and their estimated cost", ["", "runs", "core-hours"], rows, 1, notes)
 
 
 def main(arguments=None):
     parser = argparse.ArgumentParser(prog="analysis.scoreboard", description=__doc__)
-    parser.add_argument("--brief", action="store_true", help="leave out the count by table")
+    parser.add_argument("--brief", action="store_true", help="leave out the counts and costs by table")
     parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
     options = parser.parse_args(arguments)
     try:
         board = Scoreboard()
-        blocks = [board.brief()] if options.brief else [board.brief(), board.by_table()]
+        blocks = [board.brief()] if options.brief else [board.brief(), board.by_table(), board.missing()]
     except (sweep_file.SweepError, OSError) as error:
         print(f"scoreboard: {error}", file=sys.stderr)
         return 1

@@ -8,7 +8,7 @@ import numpy as np
 from analysis import result_table, samples
 from analysis.samples import AGREES, OFF, UNDECIDED, Sample
 
-NOT_COMPARABLE, NOT_RUN, NO_METHOD, UNPUBLISHED = "NOT COMPARABLE", "NOT RUN", "no such method", "unpublished"
+NOT_COMPARABLE, NOT_RUN, NO_VERDICT, UNPUBLISHED = "NOT COMPARABLE", "NOT RUN", "NO VERDICT", "unpublished"
 MORE_SEEDS, TOO_WIDE, AT_MARGIN, MISSED = "more", "none: wide", "none: margin", "none: missed"
 REASONS = {  # why a cell is UNDECIDED, the gravest last
     MORE_SEEDS: "more seeds of ours should decide",
@@ -86,12 +86,19 @@ def summary(values, is_ratio):
     return f"{mean:.{1 if abs(mean) < 100 else 0}f}{spread} n={count}"
 
 
+def without_runs(cell):
+    """Returns the Outcome of a cell that has no run."""
+    return Outcome(NO_VERDICT if cell.no_verdict else NOT_RUN)
+
+
 def judge(cell, values, failed=0, is_ratio=False):
     """Returns the Outcome of {seed: number} from runs in the paper's set-up. `failed` of them failed, and count like the others."""
     numbers = list(values.values())
     outcome = Outcome(UNDECIDED, summary(numbers, is_ratio), values, failed)
     if not cell.published:
         outcome.verdict = UNPUBLISHED
+    elif cell.no_verdict:
+        outcome.verdict = NO_VERDICT
     elif result_table.number(cell.published["value"]) is None:
         outcome.verdict = _against_diverged(failed, len(numbers))
     elif np.isinf(numbers).any():

@@ -71,8 +71,8 @@ class VerdictTest(unittest.TestCase):
             self.assertEqual(judge(cell, numbers, failed=numbers.count(10)).verdict, wanted, numbers)
 
     def test_ratios_are_averaged_by_their_logarithms(self):
-        outcome = judge(cell_of("skewscout-savings", "AlexNet", "label 60 %"), [19.9, 4 * 19.9], is_ratio=True)
-        self.assertEqual((outcome.ours, round(outcome.difference[0])), ("39.8 n=2", 100))
+        outcome = judge(cell_of("scadles-table4", "ResNet-152", "S1"), [2238, 4 * 2238], is_ratio=True)
+        self.assertEqual((outcome.ours, round(outcome.difference[0])), ("4476 n=2", 100))
 
 
 class ScoreboardTest(unittest.TestCase):
@@ -81,6 +81,10 @@ class ScoreboardTest(unittest.TestCase):
                        for name in ("dpa-fashion-mnist", "fedavg-fashion-mnist"))
         self.assertEqual((len(dpa), [label for label in dpa if "averaged" in label]), (14, []))
         self.assertEqual(fedavg, ["round 50", "round 50, BN", "round 10", "round 10"])
+
+    def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts(self):
+        results = scoreboard.results_of(reproduction.Comparison(published.load_table("scadles-table6"), []))
+        self.assertEqual({result.cell.row_label for result in results if result.worst.verdict == "NOT RUN"}, {"ResNet-152, more"})
 
     def test_the_worse_verdict_of_two_rates_counts(self):
         for same, own, wanted in (("AGREES", "OFF", "OFF"), ("OFF", "UNDECIDED", "OFF"), ("UNDECIDED", "AGREES", "UNDECIDED")):
@@ -111,5 +115,13 @@ class ScoreboardTest(unittest.TestCase):
 
     def test_without_runs_nothing_has_a_verdict(self):
         board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
-        self.assertEqual([row[1:] for row in board.brief().rows], [[0, 0, 0, len(board.results)]])
+        (_, *judged, not_run, no_verdict), = board.brief().rows
+        self.assertEqual((judged, not_run + no_verdict), ([0, 0, 0], len(board.results)))
+        rows = {row[0].strip(): row[4:6] for row in board.by_table().rows}
+        self.assertEqual([rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]], [[12, 2], [12, 4], [0, 5]])
         self.assertLessEqual(max(map(len, layout.as_text(board.by_table()).splitlines())), 80)
+
+    def test_cells_without_a_verdict_cost_nothing(self):
+        runs = {row[0]: row[1] for row in scoreboard.Scoreboard(published.ROOT / "absent.csv").missing().rows}
+        self.assertEqual(runs["quagmire-norms"], 12 * 3)
+        self.assertNotIn("qgm-introduction", runs)
