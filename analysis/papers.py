@@ -3,11 +3,11 @@
 import math
 import re
 import signal
+import string
 
-from analysis import gpu_model, layout, published, result_table, sweep_cases, sweep_file
+from analysis import costs, gpu_model, layout, published, sweep_cases, sweep_file
 
 GPU = "A100"
-COSTS = published.ROOT / "analysis" / "training_costs.toml"
 COUNTS, TIMES = ((1e9, "G"), (1e6, "M"), (1e3, "k")), ((3600, "h"), (60, "min"), (1, "s"))
 TOOK = re.compile(r"^# \S+ exit 0 after ([\d.]+) s$", re.MULTILINE)
 PAPERS = {"QuasiGlobal-ICML2021": "Quasi-Global Momentum, 2021", "RelaySum-NeurIPS2021": "RelaySum, 2021",
@@ -19,7 +19,6 @@ NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; only the abs
          "omitted: ScaDLES Tables I to III (the rates of --stream, a formula and a set-up) and Figs. 7 and 9 (buffers and bytes that "
          "follow from the rates); RelaySum's companion plot to Fig. 2, which is not in the paper",
          f"{GPU}: a predicted lower bound, not measured: all operations at the float32 peak (analysis/gpus.toml)",
-         "1 core: from the measured throughput of one AVX-512 core (analysis/training_costs.toml); -: not measured",
          "took: total logged time of the runs in results/runs, on however many cores they used",
          "NAME-small is a reduced version for a laptop; quadratics need none",
          "make sweep SWEEP=jobs/sweeps/papers/NAME.toml, or make slurm; then make table TABLE=NAME"]
@@ -29,48 +28,6 @@ def cases_of(path):
     """Returns the options of each case of a sweep file, ignoring learning rates. Does not need the driver."""
     found = [{name: value for name, value in options.items() if name != "lr"} for options in sweep_file.stated_cases(path)]
     return [one for place, one in enumerate(found) if one not in found[:place]]
-
-
-def _samples(case, option, train):
-    """Returns the training samples in a span that an option gives in epochs or as 118steps."""
-    count, steps, _ = str(case.get(option, 1)).partition("steps")
-    return float(count) * (int(case["workers"]) * int(case["batch"]) if steps else train)
-
-
-def work(cases, costs):
-    """Returns the total (training samples, operations, core-seconds), NaN if unknown. Evaluating a sample costs a third of training."""
-    samples, operations, seconds = 0.0, 0.0, 0.0
-    for case in cases:
-        if "task" in case:
-            case = case | dict.fromkeys(("dataset", "model"), result_table.task_name(case["task"]))
-        if case["dataset"] not in costs["datasets"]:  # quadratics
-            return math.nan, math.nan, math.nan
-        train, test, side = costs["datasets"][case["dataset"]]
-        network, drawn, whole = f"{case['model']} {side}", _samples(case, "epochs", train), int(case["eval-full"])
-        others = max(0.0, drawn / _samples(case, "eval-every", train) + 1 - whole)
-        models = min(int(case["workers"]), int(case.get("eval-workers", 64))) + 1  # plus the averaged model
-        evaluated = models * (whole * test + others * int(case.get("eval-samples", 2000)))
-        samples += drawn
-        operations += (drawn + evaluated / 3) * costs["flops"].get(network, math.nan)
-        seconds += (drawn + evaluated / 3) / costs["per_core"].get(network, math.nan)
-    return samples, operations, seconds
-
-
-def core_seconds(cases, costs=None):
-    """Returns the time of work(), with an estimate for networks whose speed was not measured. It is NaN for quadratics."""
-    costs = costs or sweep_file.read_toml(COSTS)
-    flops, speeds = costs["flops"], costs["per_core"]
-
-    def speed(per_sample):  # small networks reach far lower FLOP rates, so take the slower of the two measured ones closest in size
-        closest = sorted(speeds.keys() & flops.keys(), key=lambda network: abs(math.log(flops[network] / per_sample)))[:2]
-        return min(flops[network] * speeds[network] for network in closest) / per_sample
-
-    return work(cases, costs | {"per_core": {network: speed(count) for network, count in flops.items()} | speeds})[2]
-
-
-def core_hours(seconds):
-    """Formats an estimate in hours with two digits, or zero as a dash."""
-    return f"{float(f'{seconds / 3600:.2g}'):,g}" if seconds else "-"
 
 
 def took(name, runs=sweep_cases.RUNS):
@@ -87,20 +44,41 @@ def amount(number, units):
     return f"{number / size:.0f} {name}" if number >= 10 * size else f"{number / size:.2g} {name}"
 
 
+def _on_gpu(cases, known):
+    """Returns the text of the column GPU."""
+    operations = sum(map(known.operations, cases))
+    if math.isnan(operations):
+        return "-"
+    return amount(gpu_model.predict(gpu_model.load_gpus()[GPU], 0, 0, operations, 0, False).seconds, TIMES)
+
+
+def _on_one_core(cases, known, letters):
+    """Returns the text of the column "1 core": the time, and the letter of each processor behind it."""
+    if any(known.network(case) not in known.speeds for case in cases):
+        return "-"
+    estimate = known.estimate(cases)
+    marks = sorted(letters[processor] for processor in estimate.processors)
+    return f"{amount(estimate.seconds, TIMES)} {''.join(marks)}"
+
+
 def block(runs=sweep_cases.RUNS):
     """Returns the table with one row per sweep, grouped by paper."""
-    costs, gpu, papers = sweep_file.read_toml(COSTS), gpu_model.load_gpus()[GPU], {}
+    known, papers = costs.Costs(), {}
+    processors = sorted({speed.processor for speed in known.speeds.values()})
+    letters = dict(zip(processors, string.ascii_lowercase))
     for name in published.table_names():
         table = published.load_table(name)
         rows = papers.setdefault(PAPERS[table.cells[0].published["paper"]], [])
         for sweep in filter(lambda sweep: (published.SWEEPS / f"{sweep}.toml").is_file(), (name, f"{name}-small")):
             cases = cases_of(published.SWEEPS / f"{sweep}.toml")
-            samples, operations, seconds = work(cases, costs)
-            on_gpu = math.nan if math.isnan(operations) or sweep != name else gpu_model.predict(gpu, 0, 0, operations, 0, False).seconds
-            rows.append([f"  {sweep}", sum(bool(cell.published) for cell in table.cells), len(cases), amount(samples, COUNTS),
-                         *(amount(time, TIMES) for time in (on_gpu, seconds, took(sweep, runs)))])
+            on_gpu = _on_gpu(cases, known) if sweep == name else "-"
+            rows.append([f"  {sweep}", sum(bool(cell.published) for cell in table.cells), len(cases),
+                         amount(sum(map(known.samples, cases)), COUNTS), on_gpu, _on_one_core(cases, known, letters),
+                         amount(took(sweep, runs), TIMES)])
     rows = [row for paper, found in papers.items() for row in ([paper, *[""] * 6], *found)]
-    return layout.Block("", ["", "cells", "cases", "samples", GPU, "1 core", "took"], rows, 1, NOTES)
+    legend = "; ".join(f"{letter}: {processor}" for processor, letter in letters.items())
+    note = f"1 core: an estimate from the speed measured on a processor (analysis/training_costs.toml). {legend}; -: not measured"
+    return layout.Block("", ["", "cells", "cases", "samples", GPU, "1 core", "took"], rows, 1, [note, *NOTES])
 
 
 if __name__ == "__main__":

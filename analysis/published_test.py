@@ -1,7 +1,6 @@
 """Tests that the published CSVs match their README, and that each table file selects existing rows and generates its cases."""
 
 import collections
-import math
 import re
 import tempfile
 from pathlib import Path
@@ -149,17 +148,11 @@ class SweepTest(FolderTest):
 
 
 class PapersTest(FolderTest):
-    def test_work_by_hand(self):
-        costs = {"datasets": {"d": [1000, 300, 8]}, "flops": {"m 8": 10}, "per_core": {"m 8": 100}}
-        case = {"dataset": "d", "model": "m", "workers": "2", "epochs": "4", "eval-every": "2", "eval-full": 1, "eval-samples": 30}
-        # 4000 samples; 2 workers and their average evaluate 300 once and 30 twice, each for a third of a training sample
-        self.assertEqual(papers.work([case], costs), (4000, 43600, 43.6))
-        self.assertTrue(math.isnan(papers.work([{**case, "model": "other"}], costs)[1]))
-
     def test_the_list_fits_a_terminal_and_shows_logged_times(self):
         (self.folder / "qgm-introduction").mkdir()
         for name, seconds in (("a", 100), ("b", 20)):
             (self.folder / f"qgm-introduction/{name}.log").write_text(f"# 2000-01-01T00:00:00Z exit 0 after {seconds}.0 s\n")
         text = layout.as_text(papers.block(self.folder))
         self.assertRegex(text, r"(?m)^  qgm-introduction .* 2 min$")
+        self.assertRegex(text, r"(?ms)^  quagmire-norms  [^\n]* h (\w) .* \1: 2.6 GHz Xeon")
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])

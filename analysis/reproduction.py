@@ -5,7 +5,7 @@ import re
 
 import numpy as np
 
-from analysis import campaign_lines, claims, layout, papers, result_table, verdict
+from analysis import campaign_lines, claims, costs, layout, papers, result_table, verdict
 from analysis.published import STEPS, SWEEPS, BadTable, closest, read_sweep
 from analysis.result_table import same, sampling_notes
 from analysis.verdict import AGREES, NO_VERDICT, NOT_COMPARABLE, OFF, UNDECIDED, Outcome
@@ -146,14 +146,25 @@ class Comparison:
         return list(found.values())
 
     def _missing_notes(self, cells):
-        if not (runs := self.missing(cells)):
+        """Returns a note on the runs that these cells lack, with their cost, data and command, or no note."""
+        runs = self.missing(cells)
+        if not runs:
             return []
-        seconds, sweep = papers.core_seconds(runs), f"SWEEP=jobs/sweeps/papers/{self.table.name}.toml"
-        data = sorted({papers.DATA[run["dataset"]] for run in runs if run["dataset"] in papers.DATA})
-        tunes = "tune" in read_sweep(SWEEPS / f"{self.table.name}.toml") and any(
-            not cell.rates or cell.metric.startswith(STEPS) for cell in cells)
-        return [f"missing runs: {len(runs)}" + ("" if math.isnan(seconds) else f", an estimated {papers.core_hours(seconds)} core-hours")
-                + "".join(f". Data: {text}" for text in data) + ". Command: " + f"make tune {sweep}, then " * tunes + f"make sweep {sweep}"]
+        note = f"missing runs: {len(runs)}"
+        estimate = costs.Costs().estimate(runs)
+        if not math.isnan(estimate.seconds):
+            note += f", {estimate.text()}"
+        for data in sorted({papers.DATA[run["dataset"]] for run in runs if run["dataset"] in papers.DATA}):
+            note += f". Data: {data}"
+        return [f"{note}. Command: {self._command(cells)}"]
+
+    def _command(self, cells):
+        """Returns the commands that run these cells."""
+        sweep = f"SWEEP=jobs/sweeps/papers/{self.table.name}.toml"
+        needs_rates = any(not cell.rates or cell.metric.startswith(STEPS) for cell in cells)
+        if needs_rates and "tune" in read_sweep(SWEEPS / f"{self.table.name}.toml"):
+            return f"make tune {sweep}, then make sweep {sweep}"
+        return f"make sweep {sweep}"
 
     def _outcome(self, cell, group):
         self.outdated += sum(case.outdated for case in group)

@@ -37,7 +37,8 @@ class CompareTest(FolderTest):
     def test_only_runs_in_the_published_set_up_reduce_what_is_missing(self):
         self.write_as_published([0.788, 0.790])
         self.write({**SETUP, "norm": "batch", "epochs": "1"}, 0.5)
-        self.assertRegex(" ".join(self.rows()[1].split()), r"missing runs: 46, .* \d+ core-hours.*DATASET=cifar10. Command: make sweep")
+        self.assertRegex(" ".join(self.rows()[1].split()),
+                         r"missing runs: 46, .* \d+ core-hours, from speeds measured on 2.6 GHz Xeon.*DATASET=cifar10. Command: make sweep")
         self.assertIn("missing runs: 20,", self.rows("fedavg-fashion-mnist")[1])  # its 18 cells share 4 cases
 
     def test_a_cell_lists_its_seeds(self):

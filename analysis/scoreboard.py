@@ -7,7 +7,7 @@ import signal
 import sys
 from typing import NamedTuple
 
-from analysis import campaign_lines, layout, papers, published, reproduction, sweep_file, verdict
+from analysis import campaign_lines, costs, layout, papers, published, reproduction, sweep_file, verdict
 from analysis.reproduction import SAME, TUNED
 from analysis.verdict import AGREES, NO_VERDICT, NOT_RUN, OFF, UNDECIDED
 
@@ -153,7 +153,9 @@ class Scoreboard:
 
     def _why_not_run(self, _):
         runs = [run for of_table in self._missing_runs().values() for run in of_table]
-        return f"they need an estimated {papers.core_hours(papers.core_seconds(runs))} core-hours"
+        if not runs:
+            return "they are quadratics, which take seconds each"
+        return f"they need {costs.Costs().estimate(runs).text()}"
 
     def brief(self):
         """Returns a row for each paper and dataset with a run, one for all others, and the reasons."""
@@ -193,9 +195,13 @@ class Scoreboard:
 
     def missing(self):
         """Returns a row for each table that lacks runs, with their estimated cost."""
-        rows = [[name, len(runs), papers.core_hours(papers.core_seconds(runs))] for name, runs in self._missing_runs().items()]
-        notes = ["left out: cells without a verdict, and quadratics, which take seconds each"]
-        return layout.Block("Missing runs, and their estimated cost", ["", "runs", "core-hours"], rows, 1, notes)
+        known, rows = costs.Costs(), []
+        for name, runs in self._missing_runs().items():
+            estimate = known.estimate(runs)
+            rows.append([name, len(runs), estimate.hours, estimate.measured_on])
+        notes = ["left out: cells without a verdict, and quadratics, which take seconds each",
+                 "a network whose speed was not measured is scaled from the one closest in size (analysis/training_costs.toml)"]
+        return layout.Block("Missing runs, and their estimated cost", ["", "runs", "core-hours", "speed measured on"], rows, 1, notes)
 
 
 def main(arguments=None):

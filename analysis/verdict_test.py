@@ -125,3 +125,9 @@ class ScoreboardTest(unittest.TestCase):
         runs = {row[0]: row[1] for row in scoreboard.Scoreboard(published.ROOT / "absent.csv").missing().rows}
         self.assertEqual(runs["quagmire-norms"], 12 * 3)
         self.assertNotIn("qgm-introduction", runs)
+
+    def test_every_cost_is_known_and_names_its_processor(self):
+        board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
+        for name, _, hours, processors in board.missing().rows:
+            self.assertTrue(hours != "nan" and processors, f"training_costs.toml lacks a network of {name}")
+        self.assertRegex(board.brief().notes[0], "core-hours, from speeds measured on .*Xeon.* and .*EPYC")

@@ -137,13 +137,13 @@ class Campaign:
         return not advice
 
     def is_long(self, case):
-        return self.ledger.estimate(case.config) > 3600 * self.queue["long-hours"]
+        return self.ledger.estimate(case.config).seconds > 3600 * self.queue["long-hours"]
 
     def fits(self, case, cores):
         """Returns whether a whole run fits into the time that is left. A run without an estimate always fits."""
         workers = int(case.config["workers"])
         share = math.ceil(workers / cores) / workers / max(1, cores // workers)  # of the busiest core
-        fits = not time.monotonic() + share * self.ledger.estimate(case.config) > self.control.deadline
+        fits = not time.monotonic() + share * self.ledger.estimate(case.config).seconds > self.control.deadline
         (self.too_long.discard if fits else self.too_long.add)(case.text)
         return fits
 
@@ -155,7 +155,7 @@ class Campaign:
         begun = run.checkpoint(run.folder)
         if self.cluster or run.case.stem in self.in_slurm or not (begun or self.fits(case, cores)):
             raise tune.Interrupted
-        if (seconds := self.ledger.estimate(case.config)) > 60 or begun:
+        if (seconds := self.ledger.estimate(case.config).seconds) > 60 or begun:
             cost = "" if math.isnan(seconds) else f"~{math.ceil(seconds / 60)} core-min"
             self.control.say(campaign_report.status_line("resuming" if begun else "starting", case.config, cost))
         run.execute(cores, self.is_long(case) or run.checkpoint(run.tracked), self.queue["checkpoint-minutes"], self.control)

@@ -7,7 +7,7 @@ import math
 import re
 import statistics
 
-from analysis import campaign_lines, papers, sweep_file
+from analysis import campaign_lines, costs, sweep_file
 
 PATH = sweep_file.ROOT / "jobs/campaign.toml"
 SETTINGS = {"repeat-one-in": int, "long-hours": (int, float), "checkpoint-minutes": (int, float), "part": list}
@@ -60,8 +60,8 @@ class Ledger:
     """The lines of the CSV, by the case string that the current driver `train` gives them."""
 
     def __init__(self, lines, train, repeat_one_in):
-        self.repeat_one_in, self.costs = repeat_one_in, sweep_file.read_toml(papers.COSTS)
-        self.lines, self.speeds, self.main_revisions = {}, collections.defaultdict(list), []
+        self.repeat_one_in, self.costs = repeat_one_in, costs.Costs()
+        self.lines, self.paces, self.main_revisions = {}, collections.defaultdict(list), []
         configs = [campaign_lines.run_of(line).config for line in lines]
         for number, (line, config, name) in enumerate(zip(lines, configs, campaign_lines.present_names(train, configs)), 2):
             if isinstance(name, sweep_file.SweepError):
@@ -74,8 +74,11 @@ class Ledger:
         if name not in self.lines and line["revision"] not in self.main_revisions:
             self.main_revisions.append(line["revision"])
         self.lines[name] = [*self.of(name), line]
-        for kind in self._kinds(config) if line["verdict"] == "PASSED" else []:  # a diverged run ends early
-            self.speeds[kind].append(float(line["core_seconds"]) / self._size(config))
+        if line["verdict"] == "PASSED":  # a diverged run ends early
+            processor = f"{line['cpu']} with {line['instruction_set']}"
+            pace = costs.Estimate(float(line["core_seconds"]) / self._size(config), frozenset([processor]))  # of one unit of size
+            for kind in self._kinds(config):
+                self.paces[kind].append(pace)
 
     def of(self, name, revision=None):
         """Returns the lines of a case: all, or those of one revision."""
@@ -109,12 +112,16 @@ class Ledger:
 
     def _size(self, config):
         """Returns a number that is proportional to the time, among similar cases."""
-        side = self.costs["datasets"].get(config["dataset"], [0])[-1]
-        samples = papers.work([config], self.costs | {"per_core": {f"{config['model']} {side}": 1}})[2]
-        return float(config["epochs"].removesuffix("steps")) * int(config["workers"]) if math.isnan(samples) else samples
+        work = self.costs.work(config)
+        if math.isnan(work):
+            return float(config["epochs"].removesuffix("steps")) * int(config["workers"])
+        return work
 
     def estimate(self, config):
-        """Returns the core-seconds of a case: from similar lines, else from analysis/training_costs.toml, else NaN."""
-        if speeds := next(filter(None, map(self.speeds.get, self._kinds(config))), None):
-            return statistics.median(speeds[-20:]) * self._size(config)
-        return papers.core_seconds([config], self.costs)
+        """Returns the costs.Estimate of a case: from the latest similar lines, else from analysis/training_costs.toml."""
+        for kind in self._kinds(config):
+            paces = self.paces[kind][-20:]
+            if paces:
+                seconds = statistics.median(pace.seconds for pace in paces) * self._size(config)
+                return costs.Estimate(seconds, costs.total(paces).processors)
+        return self.costs.estimate([config])

@@ -4,7 +4,7 @@ import collections
 import math
 import shlex
 
-from analysis import campaign_lines, claims, layout, result_table, sweep_file
+from analysis import campaign_lines, claims, costs, layout, result_table, sweep_file
 from jobs.campaign_programs import SHORT, git
 
 TRIALS = 4  # the fewest runs in a search for a learning rate
@@ -27,12 +27,16 @@ def status_line(status, config, remark):
 def progress(campaign):
     """Returns a table with a row for each item. A case or a rate that several parts share counts in the first."""
     ledger, seen, rows = campaign.ledger, set(), collections.defaultdict(collections.Counter)
+    estimates = collections.defaultdict(list)
 
     def count(part, key, case, runs, **counts):
         if key not in seen:
             seen.add(key)
-            rows[part.item].update(counts, left=runs and runs * ledger.estimate(case.config))
+            rows[part.item].update(counts)
             if runs:
+                estimate = ledger.estimate(case.config)
+                rows[part.item]["left"] += runs * estimate.seconds
+                estimates[part.item].append(estimate)
                 campaign.has_data(part.item, case.options)
 
     for part in campaign.parts:
@@ -48,7 +52,14 @@ def progress(campaign):
     table = [[str(item), *(str(row[key]) for key in ("done", "missing", "repeats", "rates")),
               *("unknown" if math.isnan(row[key]) else f"{row[key] / 3600:.2f}" for key in ("spent", "left"))]
              for item, row in rows.items()]
-    return layout.Block("", ["item", "done", "missing", "to repeat", "to tune", "core-hours spent", "left, about"], table, 1, [])
+    return layout.Block("", ["item", "done", "missing", "to repeat", "to tune", "core-hours spent", "left, about"], table, 1,
+                        _processor_notes(estimates))
+
+
+def _processor_notes(estimates):
+    """Returns a note for each item of {item: its Estimates}, which names the processors behind them."""
+    processors = {item: costs.total(of_item).measured_on for item, of_item in estimates.items()}
+    return [f"item {item}: estimated from speeds measured on {names}" for item, names in processors.items() if names]
 
 
 def _numbers(runs):

@@ -40,6 +40,12 @@ class Queue(InARepository):
             self.assertIn(sentence, output)
         self.assertEqual((output.count("FAILED"), len(self.lines())), (2, 1))
 
+    def test_an_estimate_names_the_processor_of_the_lines_behind_it(self):
+        self.queue("seed = 1", "seed = 2")
+        self.campaign("--items=1")
+        self.rewrite(cpu="Z80", instruction_set="NEON")
+        self.assertIn("item 2: estimated from speeds measured on Z80 with NEON", self.campaign("--dry-run"))
+
     def test_a_run_that_does_not_fit_is_left_for_one_that_does(self):
         self.queue("seed = 1", "epochs = [40, 10]")
         self.campaign("--items=1")
@@ -257,7 +263,7 @@ class CommittedQueue(unittest.TestCase):
     def test_a_network_without_a_measured_speed_is_estimated_from_those_of_similar_size(self):
         ledger = campaign_queue.Ledger([], TRAIN, 1)
         answers = sweep_file.show_configs(TRAIN, [["--model", model] for model in ("lenet5", "lenet5_unpadded", "lenet")])
-        measured, similar, large = (ledger.estimate(config) for *_, config in answers)
+        measured, similar, large = (ledger.estimate(config).seconds for *_, config in answers)
         self.assertTrue(large / 10 < measured and 0.5 < similar / measured < 2, (similar, measured, large))
 
     def test_the_driver_accepts_every_line_and_every_part_has_cases_with_estimates(self):
@@ -267,4 +273,4 @@ class CommittedQueue(unittest.TestCase):
         for table in campaign_queue.load()["part"]:
             part = campaign_queue.Part(table, sweep_file.SweepFile(sweep_file.ROOT / table["sweep"], TRAIN))
             for case in [*part.cases, *(case for *_, case in part.untuned)]:
-                self.assertTrue(case.config["model"] == "quadratics" or ledger.estimate(case.config) > 0, case.text)
+                self.assertTrue(case.config["model"] == "quadratics" or ledger.estimate(case.config).seconds > 0, case.text)
