@@ -195,6 +195,15 @@ lost: venv ## accuracy lost against exact averaging, by skew
 	$(PYTHON) -m analysis.accuracy_lost bytes
 	$(PYTHON) -m analysis.accuracy_lost --figure results/summaries/accuracy_lost.svg
 
+.PHONY: streams
+STREAMS_SWEEP = jobs/sweeps/scadles-streams.toml
+STREAMS_RUNS  = results/summaries/scadles-streams.csv
+streams: driver ## run ScaDLES's stream figures, and rewrite their page
+	$(PYTHON) -m jobs.sweep run $(STREAMS_SWEEP) --build $(BUILD) --again all
+	rm -f $(STREAMS_RUNS)
+	SKEWBENCH_BUILD=$(BUILD) $(PYTHON) -m analysis.table --sweep $(STREAMS_SWEEP) --save $(STREAMS_RUNS) >/dev/null
+	$(PYTHON) -m analysis.docs results/summaries/scadles-streams.md
+
 tables: venv ## list the published tables and what each costs
 	$(PYTHON) -m analysis.papers
 

@@ -16,8 +16,9 @@ PAPERS = {"QuasiGlobal-ICML2021": "Quasi-Global Momentum, 2021", "RelaySum-NeurI
 DATA = {"fashion_mnist": "Fashion-MNIST, which make installs", "file:imagenet.h5": "your own copy of ImageNet (partitions/README.md)",
         "own": "see bench/python/examples/README.md", **{name: f"make data DATASET={name}" for name in ("cifar10", "cifar100")}}
 NOTES = ["Quantizing Data for Distributed Learning, 2020: no table; only the abstract was available, and it has no numbers",
-         "omitted: ScaDLES Tables I to III (the rates of --stream, a formula and a set-up) and Figs. 7 and 9 (buffers and bytes that "
-         "follow from the rates); RelaySum's companion plot to Fig. 2, which is not in the paper",
+         "omitted: ScaDLES Tables I to III (the rates of --stream, a formula and a set-up) and Fig. 7 (buffers that follow from "
+         "the rates); RelaySum's companion plot to Fig. 2, which is not in the paper",
+         "ScaDLES Fig. 9 and the times of Fig. 6 need no training: see results/summaries/scadles-streams.md",
          f"{GPU}: a predicted lower bound, not measured: all operations at the float32 peak (analysis/gpus.toml)",
          "took: total logged time of the runs in results/runs, on however many cores they used",
          "NAME-small is a reduced version for a laptop; quadratics need none",

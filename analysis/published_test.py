@@ -16,7 +16,7 @@ class PublishedFilesTest(FolderTest):
         stated = {name: int(count) for name, count in re.findall(r"^- `(\w+\.csv)` \((\d+) row", readme, re.MULTILINE)}
         counted = {path.name: len(published.read_csv(path)) for path in published.PUBLISHED.glob("*.csv")}
         self.assertEqual(counted, stated)
-        self.assertEqual(sum(counted.values()), 1899)
+        self.assertEqual(sum(counted.values()), 1935)
 
     def test_non_numeric_values_are_kept(self):
         rows = {path.name: published.read_csv(path) for path in published.PUBLISHED.glob("*.csv")}
