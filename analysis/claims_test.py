@@ -118,8 +118,8 @@ class FindingTest(unittest.TestCase):
                                ({"of": {"algorithm": "d"}}, "0 cases"), ({"of": {"seed": 1}}, "3 cases per seed, not 1")]:
             with self.subTest(more=more), self.assertRaisesRegex(sweep_file.SweepError, sentence):
                 self.finding(**more)
-        with self.assertRaisesRegex(sweep_file.SweepError, "has 4 seeds; a finding needs 5"):
-            claims.Finding(self.TABLE, [case for case in cases(algorithm=["a", "b"]) if case.options["seed"] < 5], "f")
+        with self.assertRaisesRegex(sweep_file.SweepError, "has 2 seeds; a finding needs 3"):
+            claims.Finding(self.TABLE, [case for case in cases(algorithm=["a", "b"]) if case.options["seed"] < 3], "f")
 
 
 class NumbersTest(FolderTest):

@@ -120,7 +120,8 @@ class SweepTest(FolderTest):
 
     def test_the_driver_spells_the_options_of_full_sweeps_as_their_tables_do(self):
         for name, count in (("dpa-fashion-mnist", 145), ("fedavg-fashion-mnist", 20), ("relaysum-figure2", 300),
-                            ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1470)):
+                            ("relaysum-figure2-published-rates", 300), ("../accuracy_lost", 1470), ("relaysum-table2", 156),
+                            ("quagmire-norms", 96), ("quagmire-models", 192), ("scadles-figure6", 96)):
             stated = [{**options, "skew": "iid"} for options in sweep_file.stated_cases(published.SWEEPS / f"{name}.toml")]  # no splits
             self.assertEqual(len(stated), count, name)
             for options, answer in zip(stated, sweep_file.show_configs(sweep_cases.TRAIN.resolve(), [*map(sweep_file.arguments, stated)])):

@@ -66,7 +66,7 @@ class VerdictTest(unittest.TestCase):
         self.assertEqual((word, difference[:6], failed), ("OFF", "-11.70", "7 of 40"))
 
     def test_published_divergence_agrees_if_all_runs_fail(self):
-        cell = cell_of("relaysum-table5", "D2 + momentum", "1 %")
+        cell = cell_of("relaysum-chains", "D2, trees", "alpha 0.01")
         for numbers, wanted in (([10, 10], "AGREES"), ([80, 80], "OFF"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")):
             self.assertEqual(judge(cell, numbers, failed=numbers.count(10)).verdict, wanted, numbers)
 
