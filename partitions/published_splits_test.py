@@ -86,7 +86,8 @@ class SweepTest(unittest.TestCase):
         for case in cases:
             with h5py.File(case.options["skew"].removeprefix("file:")) as file:
                 checksums.append(f"{zlib.crc32(file['histogram'][()].astype('<i8').tobytes()):08x}")
-        self.assertEqual(checksums, ["8c8c4deb", "96aa0167", "8255e2ed", "4068a08e", "b6cfbbf8", "0811ef67", "a37e218c", "76f8ea16", "22ad3acc"])
+        self.assertEqual(checksums,
+                         ["8c8c4deb", "96aa0167", "8255e2ed", "4068a08e", "b6cfbbf8", "0811ef67", "a37e218c", "76f8ea16", "22ad3acc"])
         self.assertEqual(self.train(cases[0]).class_histogram[0].tolist(), [95, 556, 67, 299, 202, 34, 537, 303, 209, 823])
 
     def test_tuning_holds_samples_out_of_a_published_split(self):
