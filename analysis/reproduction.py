@@ -14,9 +14,12 @@ SAME, TUNED = "same", "own"  # the learning rate: the published one, or any othe
 
 
 def lines_for(table, lines):
-    """Returns those of campaign_lines.cases() that may belong to a table: the ones with its dataset and model."""
-    task = {key: value for key, value in table.setup.items() if key in ("dataset", "model")}
-    return {name: case for name, case in lines.items() if task.items() <= case.options.items()}
+    """Returns those of campaign_lines.cases() that may belong to a table: the ones with the dataset and model of one of its cells."""
+    tasks = set()
+    for cell in table.cells:
+        options = table.setup | cell.own
+        tasks.add(frozenset((key, options[key]) for key in ("dataset", "model") if key in options))
+    return {name: case for name, case in lines.items() if any(task <= case.options.items() for task in tasks)}
 
 
 def replaced(table, case):
@@ -154,6 +157,9 @@ class Comparison:
         estimate = costs.Costs().estimate(runs)
         if not math.isnan(estimate.seconds):
             note += f", {estimate.text()}"
+        judged = self.missing([cell for cell in cells if not cell.no_verdict])
+        if len(judged) < len(runs):
+            note += f". Of these runs, {len(runs) - len(judged)} belong to cells without a verdict"
         for data in sorted({papers.DATA[run["dataset"]] for run in runs if run["dataset"] in papers.DATA}):
             note += f". Data: {data}"
         return [f"{note}. Command: {self._command(cells)}"]

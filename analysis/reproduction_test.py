@@ -1,6 +1,8 @@
 """Tests how runs are matched to published cells and judged."""
 
-from analysis import layout, published, sweep_cases, table
+import types
+
+from analysis import layout, published, reproduction, sweep_cases, table
 from analysis.example_results import write_example
 from analysis.fixture import FolderTest
 
@@ -24,6 +26,12 @@ class CompareTest(FolderTest):
         self.assertEqual(text.count("78.9"), 1)
         self.assertEqual([line for line in text.splitlines() if len(line) > 80], [])
 
+    def test_stored_runs_of_every_network_reach_their_table(self):
+        models = ["alexnet", "googlenet", "lenet", "resnet20_quagmire"]
+        lines = {model: types.SimpleNamespace(options={"dataset": "cifar10", "model": model}) for model in [*models, "mlp"]}
+        for name, wanted in (("quagmire-models", models), ("skewscout-savings", models[:2]), ("quagmire-norms", ["lenet"])):
+            self.assertEqual(list(reproduction.lines_for(published.load_table(name), lines)), wanted, name)
+
     def write_as_published(self, accuracies, **more):
         for seed, accuracy in enumerate(accuracies, 1):
             self.write({**SETUP, "seed": str(seed)}, accuracy, **more)
@@ -38,7 +46,7 @@ class CompareTest(FolderTest):
         self.write_as_published([0.788, 0.790])
         self.write({**SETUP, "norm": "batch", "epochs": "1"}, 0.5)
         self.assertRegex(" ".join(self.rows()[1].split()),
-                         r"missing runs: 46, .* \d+ core-hours, from speeds measured on 2.6 GHz Xeon.*DATASET=cifar10. Command: make sweep")
+                         r"missing runs: 46, .* \d+ core-hours, from speeds measured on 2.6 GHz Xeon.* 12 belong to .*DATASET=cifar10. Command: make sweep")
         self.assertIn("missing runs: 20,", self.rows("fedavg-fashion-mnist")[1])  # its 18 cells share 4 cases
 
     def test_a_cell_lists_its_seeds(self):

@@ -14,10 +14,10 @@ from analysis import campaign_lines, sweep_file
 from analysis.fixture import wait_for
 from jobs import campaign_programs, campaign_queue, campaign_report, campaign_run, launch
 from jobs.campaign_fixture import TRAIN, InARepository
+from partitions import published_splits
 
 ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
 OTHER_RATE = '[[ $* = *--out* ]] && set -- --lr 0.1 "$@"'  # a program that computes different results
-from partitions import published_splits
 
 
 class Queue(InARepository):
