@@ -35,7 +35,8 @@ topology::Edge edge_with(const PhasePlan& phase, int lanes, int rank, bool is_se
 
 Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placement, const topology::Topology& topology, Meter& meter,
                    StateTable& state)
-    : transport_(std::move(transport)), host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), "mpi") : nullptr),
+    : transport_(std::move(transport)),
+      host_transport_(memory().on_device() ? make_transport(communicator(), Memory(), transport_->transport_for_host()) : nullptr),
       placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter), state_(state),
       rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
   uint64_t hash = 0;
@@ -189,8 +190,8 @@ void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>&
       add_messages(channel);
     }
     if (is_timed_) add_arrival_times(phase);
-    if (on_host_.is_used) host().begin(on_host_.sends, on_host_.receives);
-    if (on_device_.is_used) transport_->begin(on_device_.sends, on_device_.receives);
+    if (on_host_.is_used) host().begin_along(on_host_.routes, on_host_.sends, on_host_.receives);
+    if (on_device_.is_used) transport_->begin_along(on_device_.routes, on_device_.sends, on_device_.receives);
     is_released_ = false;
   }
   meter_.seconds.exchange += MPI_Wtime() - start;
@@ -218,15 +219,17 @@ void Exchange::assign_buffers(ChannelState& channel) {
 void Exchange::add_messages(ChannelState& channel) {
   Traffic& traffic = is_on_device(channel) ? on_device_ : on_host_;
   const int64_t size = channel.spec.element_bytes;
+  const auto route = static_cast<int>(traffic.routes.size());
+  traffic.routes.push_back({channel.plan, channel.spec.bound * size, channel.spec.fixed_length});
   traffic.is_used = true;
   for (const auto& [rank, from, to] : channel.plan->outgoing)
     if (const Slice& slice = sent(channel, from, to); slice.count > 0)
-      traffic.sends.push_back({rank, const_cast<void*>(slice.data), slice.count * size, {from, to}});
+      traffic.sends.push_back({rank, const_cast<void*>(slice.data), slice.count * size, {from, to}, route});
   for (std::size_t i = 0; i < channel.arrived.size(); ++i) {
     Slice& slot = channel.arrived[i];
     const auto& [rank, from, to] = channel.plan->incoming[i];
     if (slot.count == 0) continue;
-    traffic.receives.push_back({rank, const_cast<void*>(slot.data), slot.count * size, {from, to}});
+    traffic.receives.push_back({rank, const_cast<void*>(slot.data), slot.count * size, {from, to}, route});
     traffic.arrivals.push_back(&slot);
   }
 }

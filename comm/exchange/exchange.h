@@ -143,10 +143,11 @@ class Exchange {
     const ChannelPlan* plan = nullptr;
   };
   struct Traffic {  // a round's messages on one transport
+    std::vector<Route> routes;
     std::vector<Message> sends, receives;
     std::vector<Slice*> arrivals;  // [receive]: the slot that it fills
     bool is_used = false;
-    void clear() { sends.clear(), receives.clear(), arrivals.clear(), is_used = false; }
+    void clear() { routes.clear(), sends.clear(), receives.clear(), arrivals.clear(), is_used = false; }
   };
 
   const PhasePlan& phase_plan(int64_t phase);

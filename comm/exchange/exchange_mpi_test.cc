@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 #include <numeric>
+#include <utility>
 
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/exchange_cases.h"
@@ -56,15 +57,64 @@ TEST(Exchange, AnEmptyMessageIsNotALostOne) {
   }
 }
 
+class OverMpi : public testing::TestWithParam<std::string> {};
+INSTANTIATE_TEST_SUITE_P(Exchange, OverMpi, testing::Values("mpi", "neighbours"), [](const auto& each) { return each.param; });
+
+// The bytes that await() reports must be there while later pieces are in flight, on a short channel and on a long one.
+TEST_P(OverMpi, TheBeginningOfEveryMessageIsReadableFirst) {
+  const int64_t usual = std::exchange(piece_bytes(), 1 << 16);
+  TestWorld world(topology::make_topology("ring", 8), GetParam());
+  const int64_t counts[] = {20'000, 200'000};
+  std::vector<int> channels;
+  std::vector<std::vector<double>> vectors;
+  for (const int64_t count : counts) {
+    channels.push_back(world.exchange.open({.name = "model", .element_bytes = 8, .bound = count}));
+    for (int i = world.placement.first(); i < world.placement.last(); ++i)
+      world.exchange.post(channels.back(), i, {vectors.emplace_back(static_cast<std::size_t>(count), i + 1.0).data(), count});
+  }
+  world.exchange.begin(0, channels);
+  const int own = world.placement.first(), before = (own + 7) % 8;
+  for (int64_t bytes = 0; bytes != kWhole;) {
+    bytes = world.exchange.await(bytes);
+    for (const int channel : channels) {
+      const Slice slice = world.exchange.received(channel, before, own);
+      const int64_t readable = std::min(slice.count, bytes / 8);
+      EXPECT_EQ(std::count(slice.as<double>(), slice.as<double>() + readable, before + 1.0), readable);
+    }
+  }
+  world.exchange.end();
+  piece_bytes() = usual;
+}
+
+// Rank 0 starts the round late. A collective cannot tell which neighbour is late.
+TEST_P(OverMpi, PendingMessagesNameTheLateNeighbour) {
+  if (test_communicator()->size() == 1) GTEST_SKIP() << "one rank waits for nobody";
+  TestWorld world(topology::make_topology("chain", test_communicator()->size()), GetParam());
+  const int me = test_communicator()->rank(), channel = world.exchange.open({.name = "model", .element_bytes = 8, .bound = 1});
+  const double value = me;
+  world.exchange.post(channel, me, {&value, 1});
+  world.exchange.run(0, {channel});  // the first round connects all ranks
+  world.exchange.post(channel, me, {&value, 1});
+  if (me > 0) world.exchange.begin(0, {channel});
+  if (me == 1) {
+    const std::vector<PendingMessage> missing = world.exchange.transport().missing();
+    const auto late = std::ranges::find(missing, 0, &PendingMessage::from);
+    EXPECT_TRUE(late != missing.end() && late->to == 1 && late->bytes == 8 && late->is_certain == (GetParam() == "mpi"));
+  }
+  MPI_CALL(MPI_Barrier(test_communicator()->handle()));
+  if (me == 0) world.exchange.begin(0, {channel});
+  world.exchange.end();
+}
+
 // The phases have a two-way edge, a one-way edge and no edge. A rank may thus only send, only receive, or do neither.
-TEST(Exchange, RanksWithoutNeighbours) {
+TEST_P(OverMpi, RanksWithoutNeighbours) {
   const int n = 16;
   topology::Topology topology;
   topology.name = "pair";
   topology.workers = n;
   topology.graphs = {topology::Graph(n, {{7, 8}, {8, 7}}), topology::Graph(n, {{7, 8}}), topology::Graph(n, {})};
   topology.period = 3;
-  TestWorld world(topology);
+  TestWorld world(topology, GetParam());
   const Placement& placement = world.placement;
   Exchange& exchange = world.exchange;
   const int fixed = exchange.open({.name = "fixed", .element_bytes = 8, .bound = 1});

@@ -35,6 +35,10 @@ std::unique_ptr<Transport> make_mpi(const Communicator& communicator, Memory mem
   return make_mpi_transport(communicator, memory, needs_staging(memory));
 }
 
+std::unique_ptr<Transport> make_neighbours(const Communicator& communicator, Memory memory) {
+  return make_neighbours_transport(communicator, memory, needs_staging(memory));
+}
+
 std::unique_ptr<Transport> make_staged(const Communicator& communicator, Memory memory) {
   return make_mpi_transport(communicator, memory, /*is_staged=*/true);
 }
@@ -45,13 +49,14 @@ std::unique_ptr<Transport> make_shared_memory(const Communicator& communicator, 
 }
 
 std::unique_ptr<Transport> make_auto(const Communicator& communicator, Memory memory) {
-  if (needs_staging(memory) && communicator.size() > 1 && !device::properties().is_on_cpu && why_no_nccl(communicator, memory).empty())
+  if (communicator.size() == 1) return make_mpi(communicator, memory);
+  if (needs_staging(memory) && !device::properties().is_on_cpu && why_no_nccl(communicator, memory).empty())
     return make_nccl_transport(communicator, memory);
   try {
     if (memory.arena()) return make_shared_memory(communicator, memory);
   } catch (const Error&) {  // thrown on every rank, so all fall back together
   }
-  return make_mpi(communicator, memory);
+  return make_neighbours(communicator, memory);
 }
 
 enum class Supports { host, device, both };
@@ -71,14 +76,16 @@ struct TransportEntry {
 // To add a transport, implement Transport in a file of its own and add a line here.
 constexpr TransportEntry kTransports[] = {
     {"auto", "The available transport with the fewest copies", Supports::both, ArenaUse::optional, make_auto},
-    {"shared", "Shared memory within a host, MPI between hosts (host only)", Supports::host, ArenaUse::required, make_shared_memory},
+    {"shared", "Shared memory within a host, neighbours between hosts (host only)", Supports::host, ArenaUse::required, make_shared_memory},
+    {"neighbours", "MPI neighbour collectives, CUDA-aware if available; also spelled neighbors", Supports::both, ArenaUse::none,
+     make_neighbours},
     {"mpi", "MPI point-to-point messages, CUDA-aware if available", Supports::both, ArenaUse::none, make_mpi},
     {"staged", "MPI through page-locked host copies (device only)", Supports::device, ArenaUse::none, make_staged},
     {"nccl", "NCCL, with one GPU per rank (device only)", Supports::device, ArenaUse::none, make_nccl_transport, why_no_nccl},
 };
 
 const TransportEntry& find_transport(const std::string& name) {
-  REQUIRE(name != "neighbours", "transport neighbours was removed: use mpi, or comm_bench's baseline to time MPI's neighbour collective");
+  if (name == "neighbors") return find_transport("neighbours");
   std::vector<std::string> known;
   for (const TransportEntry& entry : kTransports) {
     if (entry.name == name) return entry;

@@ -25,6 +25,16 @@ struct Message {
   void* data;  ///< may be null for a receive if reads_in_place(); the transport then sets it
   int64_t bytes;
   topology::Edge edge;  ///< the two workers, for hang reports
+  int route = -1;       ///< index into the routes of begin_along(), or -1 for a message beside the graph
+};
+
+struct ChannelPlan;
+
+/// What all ranks know about one channel's messages in a round.
+struct Route {
+  const ChannelPlan* plan;  ///< must stay at its address as long as the transport is used
+  int64_t most_bytes;       ///< of a message
+  bool fixed_length;        ///< every message has `most_bytes`
 };
 
 inline constexpr int64_t kWhole = std::numeric_limits<int64_t>::max();
@@ -44,6 +54,14 @@ class Transport {
   /// Starts sending, after all queued work that writes `sends`. Every rank calls it, even with empty lists. `receives` must stay valid
   /// until await() returns. Neither this nor progress() waits for messages in flight, so that other workers can compute meanwhile.
   virtual void begin(const std::vector<Message>& sends, std::vector<Message>& receives) = 0;
+
+  /// Like begin(), for a round along a graph. Every rank passes the same channels in `routes`, and lists a route's messages in the order
+  /// of its plan. The first round of a plan may wait for all ranks.
+  virtual void begin_along(const std::vector<Route>&, const std::vector<Message>& sends, std::vector<Message>& receives) {
+    begin(sends, receives);
+  }
+  /// The name of the transport for the messages in host memory, if this one is on a device.
+  virtual std::string transport_for_host() const { return "mpi"; }
 
   /// Drives communication, so call it regularly. Returns how many leading bytes of every message have arrived, or kWhole once all are
   /// complete. Device work queued after that sees the messages.
@@ -101,9 +119,12 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory);
 /// The part of why_no_nccl() that detects shared GPUs. `gpus` holds the unique name of each rank's GPU.
 std::string why_gpus_do_not_fit_nccl(const std::vector<std::string>& gpus);
 
-// The implementations, one per file. `host` contains the ranks that can open each other's memory.
+// The implementations. `host` contains the ranks that can open each other's memory.
 std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory, const Communicator& host);
 std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged);
+/// `left_out` lists the ranks that another transport reaches.
+std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
+                                                     std::vector<int> left_out = {});
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::exchange

@@ -1,6 +1,7 @@
 // Tests that every device transport delivers its messages in stream order, and lets other work overlap with them.
 // ranks: 1 2 3
 #include "comm/exchange/cuda_mpi_test_main.h"
+#include "comm/exchange/rank_plan.h"
 #include "comm/exchange/transport_cases.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
@@ -19,8 +20,10 @@ TEST_P(TransportCuda, DeliversMessagesAndDescribesItself) {
   transport_cases::expect_messages_arrive(*transport);
   transport_cases::expect_vectors_may_change_after_the_release(*transport);
 
-  const bool is_direct = GetParam() == "mpi" && mpi_reads_device_memory() && !device::properties().is_on_cpu;
-  const char* const expected = GetParam() == "nccl" ? "NCCL " : is_direct ? "MPI from device memory" : "MPI through page-locked copies";
+  const bool is_direct = GetParam() != "staged" && mpi_reads_device_memory() && !device::properties().is_on_cpu;
+  const std::string calls = GetParam() == "neighbours" ? "MPI neighbour collectives" : "MPI";
+  const std::string path = is_direct ? " from device memory" : " through page-locked copies";
+  const std::string expected = GetParam() == "nccl" ? "NCCL " : calls + path;
   EXPECT_TRUE(transport->name().starts_with(expected)) << transport->name();
 }
 
@@ -34,16 +37,16 @@ class Overlap : public testing::Test {
     if (!device::properties().is_on_cpu || world.size() == 1) GTEST_SKIP() << "needs the emulator and two ranks";
   }
 
-  /// Starts a round on a ring of the ranks.
+  /// Starts a round on a ring of the ranks, with a route for each message.
   void begin(Transport& transport, std::byte* from, std::byte* to) {
     const int me = world.rank(), next = (me + 1) % world.size(), previous = (me + world.size() - 1) % world.size();
     std::vector<Message> sends;
     receives.clear();
     for (int i = 0; i < kMessages; ++i) {
-      sends.push_back({next, from + i, 1, {me, next}});
-      receives.push_back({previous, to + i, 1, {previous, me}});
+      sends.push_back({next, from + i, 1, {me, next}, i});
+      receives.push_back({previous, to + i, 1, {previous, me}, i});
     }
-    transport.begin(sends, receives);
+    transport.begin_along(std::vector<Route>(kMessages, {&plan, 1, true}), sends, receives);
   }
 
   static int last_of(Memory memory, const std::byte* messages) {
@@ -53,18 +56,21 @@ class Overlap : public testing::Test {
   }
 
   const Communicator& world = *test_communicator();
+  const topology::Topology ring = topology::make_topology("ring", world.size());
+  const ChannelPlan plan{ring.graph(0), Placement(world.size(), world.size(), world.rank()), Addressing::per_worker};
   std::vector<Message> receives;
 };
 
 TEST_F(Overlap, MpiStartsAfterQueuedWorkWithoutBlockingTheHost) {
-  for (const bool is_staged : {true, false}) {
+  for (const auto& [is_staged, uses_collectives] : {std::pair{true, false}, {false, false}, {true, true}, {false, true}}) {
     device::Queue queue;
     const Memory memory(queue);
     Buffer<std::byte> vectors(memory, 2 * kMessages);
     device::PinnedBuffer pinned;  // replaces device memory for CUDA-aware MPI: both the stream and MPI can access it
     std::byte* const host = pinned.at_least(2 * kMessages);
     std::byte* const from = is_staged ? vectors.data() : host;
-    const auto transport = make_mpi_transport(world, memory, is_staged);
+    const auto transport =
+        uses_collectives ? make_neighbours_transport(world, memory, is_staged) : make_mpi_transport(world, memory, is_staged);
     for (int round = 1; round <= 2; ++round) {
       host[0] = std::byte{0};
       device::fill_bytes(vectors.data(), round, kMessages, queue.stream());

@@ -1,10 +1,14 @@
-// The transports mpi and staged: non-blocking point-to-point messages between ranks, split into pieces.
+// The transports that use MPI. mpi and staged send non-blocking point-to-point messages. neighbours sends the messages that follow a graph
+// with neighbour collectives (rank_graph.h), and the others point to point. All split long messages into pieces.
+#include <algorithm>
 #include <climits>
+#include <deque>
 #include <exception>
 #include <map>
 #include <optional>
 #include <utility>
 
+#include "comm/exchange/rank_graph.h"
 #include "comm/exchange/transport.h"
 #include "kernels/base/aligned.h"
 #include "kernels/device/queue.h"
@@ -59,13 +63,38 @@ class Staging {
   std::vector<Message> uploads_, arrived_;
 };
 
+constexpr int64_t kLongestPiece = INT_MAX / 2;  // bytes
+
+int64_t piece_length() { return std::min(piece_bytes(), kLongestPiece); }
+
+/// Returns at most `length` bytes of a message, from `begin` on.
+Message piece_of(Message message, int64_t begin, int64_t length) {
+  message.data = static_cast<std::byte*>(message.data) + begin;
+  message.bytes = std::min(length, message.bytes - begin);
+  return message;
+}
+
+/// Returns that piece of each message of a route that is long enough to have it.
+std::vector<Message> pieces_of(const std::vector<Message>& messages, int route, int64_t begin, int64_t length) {
+  std::vector<Message> pieces;
+  for (const Message& message : messages)
+    if (message.route == route && message.bytes > begin) pieces.push_back(piece_of(message, begin, length));
+  return pieces;
+}
+
 /// Messages are interleaved: the first piece of every message is sent before any second piece. MPI knows nothing of streams, so on a
-/// device begin() only records an event, and progress() starts MPI once that has completed.
+/// device a round first records an event, and progress() starts MPI once that has completed.
 class MpiTransport : public Transport {
  public:
-  MpiTransport(const Communicator& communicator, Memory memory, bool is_staged)
-      : Transport(communicator, memory), own_(communicator.handle()), exceptions_(std::uncaught_exceptions()) {
-    if (is_staged) staging_.emplace(memory.queue());
+  struct Options {
+    bool is_staged = false, uses_collectives = false;
+    std::vector<int> left_out{};  // the ranks that collectives do not reach
+  };
+
+  MpiTransport(const Communicator& communicator, Memory memory, Options options)
+      : Transport(communicator, memory), options_(std::move(options)), own_(communicator.handle()),
+        exceptions_(std::uncaught_exceptions()) {
+    if (options_.is_staged) staging_.emplace(memory.queue());
     if (memory.on_device()) ready_.emplace();
   }
   // Do not wait during stack unwinding: the other ranks may never respond, which would hide the error.
@@ -80,13 +109,20 @@ class MpiTransport : public Transport {
   }
 
   std::string name() const override {
-    return staging_ ? "MPI through page-locked copies" : memory().on_device() ? "MPI from device memory" : "MPI";
+    const std::string calls = options_.uses_collectives ? "MPI neighbour collectives" : "MPI";
+    if (staging_) return calls + " through page-locked copies";
+    return memory().on_device() ? calls + " from device memory" : calls;
   }
+  std::string transport_for_host() const override { return options_.uses_collectives ? "neighbours" : "mpi"; }
 
-  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override { begin_along({}, sends, receives); }
+
+  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends, std::vector<Message>& receives) override {
     REQUIRE(is_complete_, "messages are sent before the last ones have arrived ({} requests)", requests_.size());
+    if (options_.uses_collectives) take_routes(routes);
     is_complete_ = false;
     requests_.clear();
+    readable_.clear();
     pieces_.clear();
     next_ = 0;
     if (!ready_) return start(sends, receives);
@@ -99,7 +135,7 @@ class MpiTransport : public Transport {
     end_overlap();
     for (int done = 0; next_ < requests_.size(); ++next_) {
       MPI_CALL(MPI_Test(&requests_[next_], &done, MPI_STATUS_IGNORE));
-      if (!done) return next_ < arriving_ && !staging_ ? pieces_[next_].begin : 0;  // pending sends need further polling
+      if (!done) return staging_ ? 0 : readable_[next_];
     }
     if (staging_ && !is_complete_) staging_->upload();
     is_complete_ = true;
@@ -110,19 +146,18 @@ class MpiTransport : public Transport {
 
   std::vector<PendingMessage> missing() const override {
     std::vector<PendingMessage> all;
-    for (std::size_t i = next_; i < pieces_.size(); ++i) {
+    for (const Piece& piece : pieces_) {
       int done = 0;
-      MPI_CALL(MPI_Request_get_status(requests_[i], &done, MPI_STATUS_IGNORE));
-      const Message& message = pieces_[i].message;
-      if (!done) all.push_back({message.edge.from, message.edge.to, message.bytes, /*is_sent=*/i >= arriving_});
+      MPI_CALL(MPI_Request_get_status(requests_[piece.request], &done, MPI_STATUS_IGNORE));
+      if (!done) all.push_back(piece.message);
     }
     return all;
   }
 
  private:
   struct Piece {
-    int64_t begin;
-    Message message;
+    std::size_t request;
+    PendingMessage message;
   };
 
   struct Round {
@@ -136,51 +171,99 @@ class MpiTransport : public Transport {
     start(round.sends, round.receives);
   }
 
+  /// Collective if a plan is new.
+  void take_routes(const std::vector<Route>& routes) {
+    routes_ = routes;
+    for (const Route& route : routes) graphs_.try_emplace(route.plan, own_, *route.plan, options_.left_out);
+  }
+
+  /// Adds a request. Once all earlier ones are complete, `readable` leading bytes of every message have arrived.
+  MPI_Request& add_request(int64_t readable) {
+    readable_.push_back(readable);
+    return requests_.emplace_back(MPI_REQUEST_NULL);
+  }
+
+  /// Notes a piece of the last request, for hang reports.
+  void add_piece(const Message& piece, bool is_sent, bool is_certain) {
+    pieces_.push_back({requests_.size() - 1, {piece.edge.from, piece.edge.to, piece.bytes, is_sent, is_certain}});
+  }
+
+  /// Calls call(offset, piece) for the messages that no collective carries.
   template <class Call>
   void for_each_piece(const std::vector<Message>& messages, Call call) {
-    const int64_t length = std::min<int64_t>(piece_bytes(), INT_MAX / 2);
+    const int64_t length = piece_length();
     bool has_more = !messages.empty();
     for (int64_t begin = 0; has_more; begin += length) {
       has_more = false;
       for (const Message& message : messages) {
-        if (message.bytes <= begin) continue;
-        call(Piece{begin,
-                   {message.rank, static_cast<std::byte*>(message.data) + begin, std::min(length, message.bytes - begin), message.edge}});
+        if (message.bytes <= begin || (options_.uses_collectives && message.route >= 0)) continue;
+        call(begin, piece_of(message, begin, length));
         has_more = has_more || message.bytes > begin + length;
       }
     }
   }
 
   void start(const std::vector<Message>& sends, const std::vector<Message>& receives) {
-    for_each_piece(receives, [&](const Piece& piece) {
-      const Message& p = piece.message;
-      MPI_CALL(MPI_Irecv(p.data, static_cast<int>(p.bytes), MPI_BYTE, p.rank, 0, own_.handle(), &requests_.emplace_back(MPI_REQUEST_NULL)));
-      pieces_.push_back(piece);
+    for_each_piece(receives, [&](int64_t offset, const Message& piece) {
+      MPI_Request& request = add_request(routes_.empty() ? offset : 0);  // the collectives come later
+      MPI_CALL(MPI_Irecv(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, 0, own_.handle(), &request));
+      add_piece(piece, /*is_sent=*/false, /*is_certain=*/true);
     });
-    arriving_ = pieces_.size();
-    for_each_piece(sends, [&](const Piece& piece) {
-      const Message& p = piece.message;
-      MPI_CALL(MPI_Isend(p.data, static_cast<int>(p.bytes), MPI_BYTE, p.rank, 0, own_.handle(), &requests_.emplace_back(MPI_REQUEST_NULL)));
-      pieces_.push_back(piece);
+    start_collectives(sends, receives);
+    for_each_piece(sends, [&](int64_t, const Message& piece) {
+      MPI_Request& request = add_request(0);  // pending sends need further polling
+      MPI_CALL(MPI_Isend(piece.data, static_cast<int>(piece.bytes), MPI_BYTE, piece.rank, 0, own_.handle(), &request));
+      add_piece(piece, /*is_sent=*/true, /*is_certain=*/true);
     });
   }
 
+  /// Starts one collective for each piece of each route. All ranks must agree on their number, so it follows from the routes alone.
+  /// Messages of variable length are often far below their bound. They get the longest pieces, which saves empty collectives.
+  void start_collectives(const std::vector<Message>& sends, const std::vector<Message>& receives) {
+    std::size_t started = 0;
+    bool has_more = !routes_.empty();
+    for (int64_t number = 0; has_more; ++number) {
+      has_more = false;
+      for (int at = 0; at < std::ssize(routes_); ++at) {
+        const Route& route = routes_[static_cast<std::size_t>(at)];
+        const int64_t length = route.fixed_length ? piece_length() : kLongestPiece, begin = number * length;
+        if (route.most_bytes <= begin) continue;
+        has_more = has_more || route.most_bytes > begin + length;
+        const std::vector<Message> sent = pieces_of(sends, at, begin, length), received = pieces_of(receives, at, begin, length);
+        if (started == arguments_.size()) arguments_.emplace_back();
+        add_request(number * piece_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
+        for (const Message& piece : received) add_piece(piece, /*is_sent=*/false, /*is_certain=*/false);
+        for (const Message& piece : sent) add_piece(piece, /*is_sent=*/true, /*is_certain=*/false);
+      }
+    }
+  }
+
+  const Options options_;
   const Communicator own_;  // private, so that unrelated messages cannot match
   int exceptions_;          // uncaught exceptions at construction
   std::optional<Staging> staging_;
   std::optional<device::Event> ready_;  // on a device: MPI may use the buffers of deferred_
   std::optional<Round> deferred_;
-  std::vector<MPI_Request> requests_;  // receives, then sends
-  std::vector<Piece> pieces_;          // [request]
-  std::size_t arriving_ = 0;           // the number of receives
-  std::size_t next_ = 0;               // the first request that is not complete
+  std::map<const ChannelPlan*, RankGraph> graphs_;
+  std::vector<Route> routes_;                   // of this round; empty without collectives
+  std::deque<RankGraph::Arguments> arguments_;  // [collective of a round]
+  std::vector<MPI_Request> requests_;           // receives, then collectives, then sends
+  std::vector<int64_t> readable_;               // [request]: see add_request()
+  std::vector<Piece> pieces_;
+  std::size_t next_ = 0;  // the first request that is not complete
   bool is_complete_ = true;
 };
 
 }  // namespace
 
 std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged) {
-  return std::make_unique<MpiTransport>(communicator, memory, is_staged);
+  return std::make_unique<MpiTransport>(communicator, memory, MpiTransport::Options{.is_staged = is_staged});
+}
+
+std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
+                                                     std::vector<int> left_out) {
+  MpiTransport::Options options{.is_staged = is_staged, .uses_collectives = true, .left_out = std::move(left_out)};
+  return std::make_unique<MpiTransport>(communicator, memory, std::move(options));
 }
 
 }  // namespace skewbench::exchange

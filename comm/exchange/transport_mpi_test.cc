@@ -43,7 +43,8 @@ TEST(Transport, SharedWithinAHostAndMpiBetweenHosts) {
   MPI_CALL(MPI_Comm_free(&pair));
   Arena arena(1 << 26);
   const auto transport = make_shared_transport(*test_communicator(), Memory(arena), host);
-  EXPECT_EQ(transport->name(), test_communicator()->size() > 2 ? "shared memory within a host, MPI between hosts" : "shared memory");
+  EXPECT_EQ(transport->name(),
+            test_communicator()->size() > 2 ? "shared memory within a host, MPI neighbour collectives between hosts" : "shared memory");
   transport_cases::expect_messages_arrive(*transport);
   transport_cases::expect_vectors_may_change_after_the_release(*transport);
 }
@@ -71,7 +72,9 @@ TEST(Transport, TheBeginningOfAMessageIsReadableFirst) {
 }
 
 TEST(Transport, RejectsUnsupportedMemory) {
-  EXPECT_EQ(make_transport(*test_communicator(), Memory(), "auto")->name(), "MPI");
+  EXPECT_EQ(make_transport(*test_communicator(), Memory(), "auto")->name(),
+            test_communicator()->size() > 1 ? "MPI neighbour collectives" : "MPI");
+  EXPECT_EQ(make_transport(*test_communicator(), Memory(), "neighbors")->name(), "MPI neighbour collectives");
   EXPECT_THROW(make_transport(*test_communicator(), Memory(), "nccl"), Error);
   EXPECT_THROW(make_transport(*test_communicator(), Memory(), "staged"), Error);
   EXPECT_NE(why_no_nccl(*test_communicator(), Memory()), "");

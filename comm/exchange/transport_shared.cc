@@ -1,5 +1,6 @@
 // The transport shared: ranks on one host read each other's vectors in place. A sender publishes the offsets of its vectors in its arena
-// (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only. Other hosts are reached over MPI.
+// (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only. Other hosts are reached by the
+// transport neighbours.
 //
 // Each pair of ranks counts its rounds. The sender increments `sent` when its list of offsets is complete. The receiver increments `read`
 // when it has finished reading. The sender waits for this before it changes the list or a vector (release). Data outside the arena is first
@@ -86,7 +87,9 @@ class SharedTransport : public Transport {
                           Buffer<Extent>(memory), Buffer<std::byte>(memory)});
       }
     });
-    if (host_.size() < communicator.size()) remote_ = make_mpi_transport(communicator, memory, /*is_staged=*/false);
+    std::vector<int> ranks_here;
+    for (const ArenaInfo& info : infos) ranks_here.push_back(info.rank);
+    if (host_.size() < communicator.size()) remote_ = make_neighbours_transport(communicator, memory, /*is_staged=*/false, ranks_here);
   }
   // Do not wait during stack unwinding: the other ranks may never read, which would hide the error.
   ~SharedTransport() override {
@@ -95,10 +98,14 @@ class SharedTransport : public Transport {
     for (const auto& [begin, bytes] : mapped_) munmap(begin, static_cast<std::size_t>(bytes));
   }
 
-  std::string name() const override { return remote_ ? "shared memory within a host, MPI between hosts" : "shared memory"; }
+  std::string name() const override {
+    return remote_ ? "shared memory within a host, " + remote_->name() + " between hosts" : "shared memory";
+  }
   bool reads_in_place(int rank, int64_t bytes) const override { return bytes > kShort && peer_of_[static_cast<std::size_t>(rank)] >= 0; }
 
-  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
+  void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override { begin_along({}, sends, receives); }
+
+  void begin_along(const std::vector<Route>& routes, const std::vector<Message>& sends, std::vector<Message>& receives) override {
     REQUIRE(is_released_, "messages are sent before the last ones were read");
     is_released_ = false;
     remote_sends_.clear(), remote_receives_.clear();
@@ -114,7 +121,7 @@ class SharedTransport : public Transport {
       if (!peer.sends.empty()) publish(peer);
       if (!peer.receives.empty()) ++peer.received, peer.has_arrived = false;
     }
-    if (remote_) remote_->begin(remote_sends_, remote_receives_);
+    if (remote_) remote_->begin_along(routes, remote_sends_, remote_receives_);
   }
 
   int64_t progress() override {

@@ -49,15 +49,24 @@ int64_t nanoseconds_on(clockid_t clock) {
 
 /// Formats one entry per edge, summing the pieces of its message.
 std::string describe(const std::vector<PendingMessage>& missing) {
-  std::map<std::tuple<bool, int, int>, int64_t> edges;
-  for (const auto& [from, to, bytes, is_sent] : missing) edges[{is_sent, from, to}] += bytes;
+  struct Missing {
+    int64_t bytes = 0;
+    bool is_certain = false;
+  };
+  std::map<std::tuple<bool, int, int>, Missing> edges;
+  for (const PendingMessage& message : missing) {
+    Missing& on_edge = edges[{message.is_sent, message.from, message.to}];
+    on_edge.bytes += message.bytes;
+    on_edge.is_certain |= message.is_certain;
+  }
   std::string text;
   std::size_t named = 0;
-  for (const auto& [edge, bytes] : edges) {
+  for (const auto& [edge, on_edge] : edges) {
     if (++named > kMaxListedEdges) return text + fmt::format(" and {} more edges", edges.size() - kMaxListedEdges);
     const auto [is_sent, from, to] = edge;
-    text += fmt::format("{}worker {} waits for worker {}{} (edge {} -> {}, {} bytes missing)", named > 1 ? ", " : "", is_sent ? from : to,
-                        is_sent ? to : from, is_sent ? " to take its message" : "", from, to, bytes);
+    text += fmt::format("{}worker {} {} for worker {}{} (edge {} -> {}, {} bytes missing)", named > 1 ? ", " : "", is_sent ? from : to,
+                        on_edge.is_certain ? "waits" : "may wait", is_sent ? to : from, is_sent ? " to take its message" : "", from, to,
+                        on_edge.bytes);
   }
   return text;
 }

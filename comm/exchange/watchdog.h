@@ -26,7 +26,8 @@ namespace skewbench::exchange {
 struct PendingMessage {
   int from, to;
   int64_t bytes;
-  bool is_sent = false;  ///< true if this rank is the sender
+  bool is_sent = false;    ///< true if this rank is the sender
+  bool is_certain = true;  ///< false if it is part of an unfinished collective, and may have arrived
 };
 
 constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)

@@ -112,6 +112,8 @@ TEST(Sigterm, ReportsPendingMessages) {
   EXPECT_EXIT(end({{4, 9, 8, /*is_sent=*/true}, {3, 4, 8}, {3, 4, 5}}), testing::ExitedWithCode(kSigtermExitCode),
               "412: worker 4 waits for worker 3 \\(edge 3 -> 4, 13 bytes missing\\), "
               "worker 4 waits for worker 9 to take its message \\(edge 4 -> 9, 8 bytes missing\\)\n$");
+  EXPECT_EXIT(end({{3, 4, 8, /*is_sent=*/false, /*is_certain=*/false}}), testing::ExitedWithCode(kSigtermExitCode),
+              "412: worker 4 may wait for worker 3 \\(edge 3 -> 4, 8 bytes missing\\)\n$");
   std::vector<PendingMessage> many;
   for (int i = 0; i < 12; ++i) many.push_back({i, 20, 1});
   EXPECT_EXIT(end(many), testing::ExitedWithCode(kSigtermExitCode), "edge 7 -> 20, 1 bytes missing\\) and 4 more edges\n$");

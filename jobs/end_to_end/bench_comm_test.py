@@ -75,7 +75,7 @@ class BenchCommTest(FolderTest):
         self.rejected("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
         self.rejected("multiple of 4 B, not 6B", "--sizes", "6B")
         self.rejected("transport nccl needs vectors on a CUDA device", "--transports", "nccl")
-        self.rejected("neighbours was removed: use mpi", "--transports", "neighbours")
+        self.rejected("did you mean 'neighbours'", "--transports", "neighbour")
         self.rejected("device", "--memory", "device")
         self.rejected("needs 3 ranks, but 2 were started", "--ranks", "3")
         self.rejected("a rank hosts at least one worker", "--workers", "1")

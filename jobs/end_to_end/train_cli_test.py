@@ -139,7 +139,7 @@ class NamesAndSizes(TrainTest):
             ("both choose the version of linear", "--device cuda --kernels hand:linear=direct --precision tf32"),
             ("requires --device cuda", "--kernels hand:mix=strided"),
             ("nccl needs vectors on a CUDA device", "--exchange nccl"),
-            ("neighbours was removed: use mpi", "--exchange neighbours"),
+            ("did you mean 'neighbours'", "--exchange neighbour"),
             ("quadratics are in double", "--dataset quadratics --device cuda"),
             ("requires --optimizer sgd", "--optimizer adam --momentum-kind heavy_ball"),
             ("did you mean 'adamw'", "--optimizer adamww"),

@@ -40,7 +40,7 @@ class Runs(CudaTest):
     def test_the_same_bits_on_any_number_of_ranks_and_over_any_transport(self):
         bits, environment = self.result({}, 1)
         self.assertIn("on the CPU", environment["device"])
-        for ranks, exchange, name in ((2, "mpi", "MPI"), (3, "nccl", "NCCL")):
+        for ranks, exchange, name in ((2, "mpi", "MPI through"), (3, "auto", "MPI neighbour collectives through"), (3, "nccl", "NCCL")):
             others, environment = self.result({"exchange": exchange}, ranks)
             self.assertEqual([key for key in BITS if others[key] != bits[key]], [], f"{ranks} ranks, {exchange}")
             self.assertRegex(environment["exchange"], f"^{name}")

@@ -15,7 +15,8 @@ from jobs.end_to_end.train_run_test import SMALL, RunTest
 
 RANKS = 3
 WORKERS_OF = ({0, 1, 2}, {3, 4}, {5, 6})  # by rank; on a ring, every rank is a neighbour of both others
-EDGE = re.compile(r"worker (\d) waits for worker (\d) (?:\(edge \2 -> \1|to take its message \(edge \1 -> \2), \d+ bytes missing\)")
+EDGE = re.compile(r"worker (\d) (?:waits|may wait) for worker (\d) (?:\(edge \2 -> \1|to take its message \(edge \1 -> \2), "
+                  r"\d+ bytes missing\)")
 ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "1000000"}
 
 

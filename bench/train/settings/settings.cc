@@ -219,6 +219,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   // Normalise synonyms and options without effect, so that each case has exactly one string.
   const bool on_device = options.text("device") == "cuda";
   if (on_device && options.text("kernels") == "hand") options.set("kernels", "auto");
+  if (options.text("exchange") == "neighbors") options.set("exchange", "neighbours");
   if (options.text("topology") == "base:2") options.set("topology", "base");
   if (options.text("norm") == "group:2") options.set("norm", "group");
   if (options.text("norm") == standard.text("norm") && (!has_images || !find_model(options.text("model")).has_norms))

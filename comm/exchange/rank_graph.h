@@ -1,0 +1,45 @@
+// The graph of ranks along which a channel's messages travel, as an MPI distributed graph communicator.
+//
+// The graph has an edge for every message between two ranks, so one MPI_Ineighbor_alltoallw moves them all from the workers' own vectors,
+// without packing and without derived datatypes. Every edge exists in both directions, and an unused one carries 0 bytes: MPICH 4.0 loses
+// data where a rank's in-degree and out-degree differ.
+#pragma once
+
+#include <vector>
+
+#include "comm/exchange/rank_plan.h"
+#include "comm/exchange/transport.h"
+
+namespace skewbench::exchange {
+
+class RankGraph {
+ public:
+  /// Collective. Leaves out the ranks in `left_out`, each of which must leave this rank out too. Throws on every rank if the MPI library
+  /// mixes up the messages of parallel edges.
+  RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out);
+  ~RankGraph();
+  RankGraph(const RankGraph&) = delete;
+  RankGraph& operator=(const RankGraph&) = delete;
+
+  /// The arrays of one call, with an element for each edge. MPI may read them until the call has completed.
+  struct Arguments {
+    struct Direction {
+      std::vector<int> bytes;
+      std::vector<MPI_Aint> addresses;
+    } sent, received;
+  };
+
+  /// Starts a neighbour collective; all ranks must do so in the same order. The lists hold some of the plan's messages, in the plan's
+  /// order and each below 2 GiB. Fills `arguments`, which must outlive the returned request.
+  MPI_Request start(const std::vector<Message>& sends, const std::vector<Message>& receives, Arguments& arguments) const;
+
+ private:
+  void assign_edges(const std::vector<Message>& messages, Arguments::Direction& direction) const;
+  bool keeps_order_of_parallel_edges() const;
+
+  std::vector<int> neighbours_;      // [edge]: ascending, with a rank repeated for its parallel edges
+  std::vector<MPI_Datatype> types_;  // [edge]: MPI_BYTE
+  MPI_Comm handle_ = MPI_COMM_NULL;
+};
+
+}  // namespace skewbench::exchange
