@@ -14,13 +14,28 @@ struct Traffic {
   int64_t collectives = 0, collective_bytes = 0, longest_point_to_point = 0, graphs = 0;
 } traffic;
 
-bool reverses_receives = false;  // imitates a library that matches parallel edges in the opposite order
+/// The library that MPI_Ineighbor_alltoallw imitates.
+enum class Library { own, reverses_parallel_edges, loses_messages } library = Library::own;
 
 int degree_of(MPI_Comm graph) {
   int sources = 0, destinations = 0, is_weighted = 0;
   PMPI_Dist_graph_neighbors_count(graph, &sources, &destinations, &is_weighted);
   EXPECT_EQ(sources, destinations) << "MPICH 4.0 loses data unless edges are mirrored";
   return destinations;
+}
+
+/// Reverses the entries of each rank's parallel edges.
+template <class T>
+void reverse_parallel_edges(MPI_Comm graph, T* entries) {
+  const int degree = degree_of(graph);
+  std::vector<int> sources(static_cast<std::size_t>(degree) + 1), destinations = sources, weights = sources;
+  PMPI_Dist_graph_neighbors(graph, degree, sources.data(), weights.data(), degree, destinations.data(), weights.data());
+  const int* const ranks = sources.data();
+  for (const int* first = ranks; first != ranks + degree;) {
+    const int* const last = std::upper_bound(first, ranks + degree, *first);
+    std::reverse(entries + (first - ranks), entries + (last - ranks));
+    first = last;
+  }
 }
 
 }  // namespace
@@ -46,10 +61,11 @@ int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI
   const int degree = degree_of(graph);
   ++traffic.collectives;
   for (int edge = 0; edge < degree; ++edge) traffic.collective_bytes += sent_counts[edge];
-  if (reverses_receives) {
-    auto* const addresses = const_cast<MPI_Aint*>(received_addresses);
-    std::reverse(addresses, addresses + degree);
+  if (library == Library::reverses_parallel_edges) {  // the caller's arrays outlive the request, and it fills them again for each call
+    reverse_parallel_edges(graph, const_cast<int*>(received_counts));
+    reverse_parallel_edges(graph, const_cast<MPI_Aint*>(received_addresses));
   }
+  if (library == Library::loses_messages) std::fill_n(const_cast<int*>(sent_counts), degree, 0);
   return PMPI_Ineighbor_alltoallw(sent, sent_counts, sent_addresses, sent_types, received, received_counts, received_addresses,
                                   received_types, graph, request);
 }
@@ -110,16 +126,23 @@ TEST(NeighbourCollectives, EachPhaseMakesItsCommunicatorOnce) {
   EXPECT_EQ(traffic_of(settings, {.steps = 9, .evaluate = false}).graphs, settings.topology.period);
 }
 
-TEST(NeighbourCollectives, ALibraryThatSwapsParallelEdgesIsRefused) {
-  reverses_receives = true;
+TEST(NeighbourCollectives, TheOrderOfParallelEdgesChangesNoBit) {
+  library = Library::reverses_parallel_edges;
+  traffic_of(settings_of("exponential/n12/iid/d_psgd", ""));
+  traffic_of(settings_of("complete/n12/iid/gaia", ""));
+  library = Library::own;
+}
+
+TEST(NeighbourCollectives, ALibraryThatLosesMessagesIsRefused) {
+  library = Library::loses_messages;
   std::string refusal;
   try {
-    train(settings_of("exponential/n12/iid/d_psgd", ""), *exchange::test_communicator(), kFourSteps);
+    train(settings_of("ring/n7/iid/d_psgd", ""), *exchange::test_communicator(), kFourSteps);
   } catch (const Error& error) {
     refusal = error.what();
   }
-  reverses_receives = false;
-  EXPECT_EQ(refusal, "this MPI library's neighbour collectives mix up the messages between two ranks; use transport mpi");
+  library = Library::own;
+  EXPECT_EQ(refusal, "this MPI library's neighbour collectives lose messages; use transport mpi");
 }
 
 }  // namespace

@@ -3,6 +3,9 @@
 // The graph has an edge for every message between two ranks, so one MPI_Ineighbor_alltoallw moves them all from the workers' own vectors,
 // without packing and without derived datatypes. Every edge exists in both directions, and an unused one carries 0 bytes: MPICH 4.0 loses
 // data where a rank's in-degree and out-degree differ.
+//
+// Libraries disagree on which of two ranks' parallel edges belong together. Open MPI and MPICH 4.0 pair the first with the first, but
+// MPICH 4.2 and 4.3 pair it with the last. A first collective finds out.
 #pragma once
 
 #include <vector>
@@ -15,7 +18,7 @@ namespace skewbench::exchange {
 class RankGraph {
  public:
   /// Collective. Leaves out the ranks in `left_out`, each of which must leave this rank out too. Throws on every rank if the MPI library
-  /// mixes up the messages of parallel edges.
+  /// does not deliver the first collective.
   RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& left_out);
   ~RankGraph();
   RankGraph(const RankGraph&) = delete;
@@ -34,11 +37,13 @@ class RankGraph {
   MPI_Request start(const std::vector<Message>& sends, const std::vector<Message>& receives, Arguments& arguments) const;
 
  private:
-  void assign_edges(const std::vector<Message>& messages, Arguments::Direction& direction) const;
-  bool keeps_order_of_parallel_edges() const;
+  void assign_edges(const std::vector<Message>& messages, const std::vector<std::size_t>& order, Arguments::Direction& direction) const;
+  std::vector<std::size_t> probe_receiving_order() const;
 
   std::vector<int> neighbours_;      // [edge]: ascending, with a rank repeated for its parallel edges
   std::vector<MPI_Datatype> types_;  // [edge]: MPI_BYTE
+  // [k]: the edge of the k-th entry of neighbours_, if each rank's entries stand for its messages in their order
+  std::vector<std::size_t> sending_order_, receiving_order_;
   MPI_Comm handle_ = MPI_COMM_NULL;
 };
 

@@ -77,8 +77,7 @@ struct TransportEntry {
 constexpr TransportEntry kTransports[] = {
     {"auto", "The available transport with the fewest copies", Supports::both, ArenaUse::optional, make_auto},
     {"shared", "Shared memory within a host, neighbours between hosts (host only)", Supports::host, ArenaUse::required, make_shared_memory},
-    {"neighbours", "MPI neighbour collectives, CUDA-aware if available; also spelled neighbors", Supports::both, ArenaUse::none,
-     make_neighbours},
+    {"neighbours", "MPI neighbour collectives, CUDA-aware if available (or neighbors)", Supports::both, ArenaUse::none, make_neighbours},
     {"mpi", "MPI point-to-point messages, CUDA-aware if available", Supports::both, ArenaUse::none, make_mpi},
     {"staged", "MPI through page-locked host copies (device only)", Supports::device, ArenaUse::none, make_staged},
     {"nccl", "NCCL, with one GPU per rank (device only)", Supports::device, ArenaUse::none, make_nccl_transport, why_no_nccl},
