@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <string_view>
 
 #include "comm/exchange/progress_beacon.h"
 
@@ -15,6 +16,19 @@
 extern "C" [[gnu::weak]] bool opal_cuda_support;
 
 namespace skewbench::exchange {
+namespace {
+
+/// Collective. One rank that is told so switches the heartbeats off for all, since launchers do not pass every variable to other hosts.
+bool wants_heartbeats(const Communicator& communicator) {
+  const char* const given = std::getenv("SKEWBENCH_HEARTBEATS");
+  const std::string_view value = given && *given ? given : "on";
+  agree(communicator, [&] { REQUIRE(value == "on" || value == "off", "SKEWBENCH_HEARTBEATS must be on or off, not {}", value); });
+  int is_on = value == "on";
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &is_on, 1, MPI_INT, MPI_MIN, communicator.handle()));
+  return is_on != 0;
+}
+
+}  // namespace
 
 void check_mpi(int code, const char* call, const char* file, int line) {
   if (code == MPI_SUCCESS) return;
@@ -28,7 +42,9 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
   setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);  // a process without a launcher would insist on ssh, and never use it
 #endif
-  MPI_CALL(MPI_Init(argc, argv));
+  int thread_level = MPI_THREAD_SINGLE;
+  MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED, &thread_level));  // there are other threads, but they never call MPI
+  REQUIRE(thread_level >= MPI_THREAD_FUNNELED, "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));
   int rank = 0, size = 0;
   MPI_CALL(MPI_Comm_rank(MPI_COMM_WORLD, &rank));
@@ -51,7 +67,13 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   }
   const int ranks_here = Communicator(MPI_COMM_WORLD, Ranks::of_this_host).size();
   if (ranks_here <= sysconf(_SC_NPROCESSORS_ONLN)) polls_before_yielding = 1 << 14;
-  if (size == 1) return;
+  try {
+    if (!wants_heartbeats(Communicator()) || size == 1) return;
+  } catch (const Error&) {
+    MPI_Finalize();
+    if (rank != 0) throw Error("");
+    throw;
+  }
   auto beacon = std::make_unique<ProgressBeacon>(ranks_here == size);
   beacon->peers.resize(static_cast<std::size_t>(size));
   constexpr int kBytes = sizeof(ProgressBeacon::Address);

@@ -2,14 +2,20 @@
 
 #include <errno.h>
 #include <fmt/format.h>
+#include <linux/tcp.h>
+#include <netinet/in.h>
 #include <signal.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
+#include <filesystem>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string_view>
 #include <tuple>
 
@@ -21,6 +27,8 @@ namespace skewbench::exchange {
 namespace {
 
 constexpr std::size_t kMaxListedEdges = 8;  // edges listed in a report; the rest are only counted
+// Between two samples, this is less than one full packet of a message, and more than the chatter of a launcher or a failure detector.
+constexpr int64_t kLeastTcpBytes = 1000;
 
 std::mutex answer_mutex;
 std::vector<PendingMessage> last_answer;
@@ -45,6 +53,20 @@ int64_t nanoseconds_on(clockid_t clock) {
   timespec time{};
   clock_gettime(clock, &time);
   return time.tv_sec * 1'000'000'000 + time.tv_nsec;
+}
+
+/// The payload that this process's open TCP sockets have received, or sent and had acknowledged. Keep-alives and retransmissions to a
+/// host that is gone add nothing. This shows progress within a message, which MPI does not.
+int64_t delivered_tcp_bytes() {
+  int64_t bytes = 0;
+  std::error_code error;
+  for (std::filesystem::directory_iterator file("/proc/self/fd", error), end; file != end; file.increment(error)) {
+    tcp_info info{};
+    socklen_t length = sizeof info;
+    if (getsockopt(std::atoi(file->path().filename().c_str()), IPPROTO_TCP, TCP_INFO, &info, &length) == 0)
+      bytes += static_cast<int64_t>(info.tcpi_bytes_received + info.tcpi_bytes_acked);
+  }
+  return bytes;
 }
 
 /// Formats one entry per edge, summing the pieces of its message.
@@ -83,7 +105,8 @@ void Activity::answer(std::vector<PendingMessage> missing) {
 struct Watchdog::Snapshot {
   uint64_t waits = 0, calls = 0;
   std::string_view call;
-  std::vector<PendingMessage> missing;
+  std::vector<PendingMessage> missing{};
+  std::optional<int64_t> tcp_bytes{};  ///< only sampled in a long wait or call
 
   bool is_waiting() const { return waits % 2 == 1; }
   bool is_in_call() const { return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test"); }  // MPI_Test never blocks
@@ -94,6 +117,7 @@ struct Watchdog::Snapshot {
   }
   /// Whether there has been no observable progress since `last`.
   bool is_stuck_since(const Snapshot& last) const {
+    if (tcp_bytes && last.tcp_bytes && *tcp_bytes - *last.tcp_bytes >= kLeastTcpBytes) return false;
     if (!is_waiting()) return is_in_call() && calls == last.calls;
     return waits == last.waits && (missing.empty() || last.missing.empty() || bytes() == last.bytes());
   }
@@ -101,7 +125,8 @@ struct Watchdog::Snapshot {
 
 /// Samples the main thread. If it is waiting, requests its list of pending messages.
 Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) const {
-  Snapshot snapshot{activity.waits, activity.calls, activity.call.load(), {}};
+  Snapshot snapshot{activity.waits, activity.calls, activity.call.load()};
+  if (snapshot.is_stuck_since(last)) snapshot.tcp_bytes = delivered_tcp_bytes();
   if (!snapshot.is_waiting() || !(always_query || snapshot.waits == last.waits)) return snapshot;
   activity.report_requested = true;
   // A main thread that shares its core may reply late, but launchers kill one second after SIGTERM.

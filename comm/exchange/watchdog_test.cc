@@ -2,8 +2,10 @@
 #include "comm/exchange/watchdog.h"
 
 #include <gtest/gtest.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -71,6 +73,45 @@ TEST(Watchdog, ProgressAndComputationPreventATimeout) {
     _exit(bytes < 1'000'000 ? 0 : 1);
   };
   EXPECT_EXIT(crawl(), testing::ExitedWithCode(0), "");
+}
+
+enum class Direction { in, out };
+
+/// Stays in one wait or MPI call for 2 s, while a TCP connection to another process carries `bytes` every 50 ms.
+void wait_beside_tcp(Direction direction, std::size_t bytes, bool is_in_call) {
+  const int listener = socket(AF_INET, SOCK_STREAM, 0);
+  sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
+  socklen_t length = sizeof address;
+  auto* const name = reinterpret_cast<sockaddr*>(&address);
+  if (bind(listener, name, length) != 0 || listen(listener, 1) != 0 || getsockname(listener, name, &length) != 0) std::abort();
+  const bool is_other = fork() == 0;
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  const int connection = is_other ? socket(AF_INET, SOCK_STREAM, 0) : accept(listener, nullptr, nullptr);
+  if (is_other && connect(connection, name, length) != 0) std::abort();
+
+  std::vector<char> data(bytes);
+  const bool sends = is_other == (direction == Direction::in);
+  int rounds = 0;
+  const auto is_over = [&] {
+    if (sends) send(connection, data.data(), bytes, MSG_NOSIGNAL);
+    else recv(connection, data.data(), bytes, MSG_WAITALL);
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    return ++rounds == 40;
+  };
+  Rank rank(is_other ? 0 : 1);
+  if (is_in_call) {
+    const InMpi call("MPI_Bcast(much)");
+    while (!is_over()) continue;
+  } else {
+    wait_until(is_over, [] { return std::vector<PendingMessage>{{3, 4, 1048576}}; });
+  }
+  _exit(0);
+}
+
+TEST(Watchdog, BytesOnTcpAreProgressButChatterIsNot) {
+  EXPECT_EXIT(wait_beside_tcp(Direction::in, 1500, /*is_in_call=*/false), testing::ExitedWithCode(0), "");
+  EXPECT_EXIT(wait_beside_tcp(Direction::out, 1500, /*is_in_call=*/true), testing::ExitedWithCode(0), "");
+  EXPECT_EXIT(wait_beside_tcp(Direction::in, 16, /*is_in_call=*/false), testing::ExitedWithCode(kTimeoutExitCode), "waits for worker 3");
 }
 
 /// Stays in an MPI call for `seconds`, while a second rank runs `other`.
