@@ -118,14 +118,6 @@ std::string hdf5_version() {
   return fmt::format("{}.{}.{}", major, minor, release);
 }
 
-std::string compiler() {
-#ifdef __clang__
-  return __VERSION__;
-#else
-  return "g++ " __VERSION__;
-#endif
-}
-
 // Returns the value of the first non-empty environment variable.
 std::string first_of(std::initializer_list<const char*> variables) {
   for (const char* name : variables)
@@ -133,16 +125,17 @@ std::string first_of(std::initializer_list<const char*> variables) {
   return "none";
 }
 
-std::vector<std::string> hosts_of(MPI_Comm communicator) {
-  constexpr std::size_t kLength = 256;  // Linux allows 64
+// Collective. Returns the text of each rank.
+std::vector<std::string> gather_texts(MPI_Comm communicator, std::string own) {
+  constexpr std::size_t kLength = 256;  // with the final zero
   int ranks = 0;
   MPI_CALL(MPI_Comm_size(communicator, &ranks));
-  std::string own = host_name(), all(kLength * static_cast<std::size_t>(ranks), '\0');
-  own.resize(kLength);
-  MPI_CALL(MPI_Allgather(own.data(), kLength, MPI_CHAR, all.data(), kLength, MPI_CHAR, communicator));
-  std::vector<std::string> hosts;
-  for (std::size_t begin = 0; begin < all.size(); begin += kLength) hosts.emplace_back(all.c_str() + begin);
-  return hosts;
+  std::string all(kLength * static_cast<std::size_t>(ranks), '\0');
+  own.resize(kLength - 1);
+  MPI_CALL(MPI_Allgather(own.c_str(), kLength, MPI_CHAR, all.data(), kLength, MPI_CHAR, communicator));
+  std::vector<std::string> texts;
+  for (std::size_t begin = 0; begin < all.size(); begin += kLength) texts.emplace_back(all.c_str() + begin);
+  return texts;
 }
 
 // The positive numbers that begin the fields of an environment variable: 72 and 36 of "72(x2),36".
@@ -210,7 +203,8 @@ Cores count_cores(MPI_Comm communicator, int threads) {
   MPI_CALL(MPI_Allreduce(&counted, &all.cores, 1, MPI_INT, MPI_SUM, communicator));
   MPI_CALL(MPI_Allreduce(&is_oversubscribed, &any_oversubscribed, 1, MPI_INT, MPI_MAX, communicator));
   all.is_oversubscribed = any_oversubscribed != 0;
-  all.hosts = hosts_of(communicator);
+  all.hosts = gather_texts(communicator, host_name());
+  all.model = text_of_ranks(communicator, cpu_model());
   return all;
 }
 
@@ -230,6 +224,20 @@ std::string placement_text(const std::vector<std::string>& hosts) {
     }
   }
   return text;
+}
+
+std::string text_of_ranks(MPI_Comm communicator, const std::string& own) {
+  const std::vector<std::string> texts = gather_texts(communicator, own);
+  const bool is_same = std::ranges::count(texts, texts.front()) == std::ssize(texts);
+  return is_same ? own : placement_text(texts);
+}
+
+std::string compiler() {
+#ifdef __clang__
+  return __VERSION__;
+#else
+  return "g++ " __VERSION__;
+#endif
 }
 
 std::string communication_settings() {
@@ -257,7 +265,7 @@ std::vector<std::pair<std::string, std::string>> describe_environment(const Core
   return {{"version", kVersion},
           {"git_revision", git.revision},
           {"git_dirty", git.dirty},
-          {"cpu", cpu_model()},
+          {"cpu", cores.model.empty() ? cpu_model() : cores.model},
           {"cores", fmt::format("{}", cores.cores)},
           {"ranks", fmt::format("{}", cores.ranks)},
           {"oversubscribed", cores.is_oversubscribed ? "yes" : "no"},

@@ -15,6 +15,7 @@ struct Cores {
   int cores = 1;
   bool is_oversubscribed = false;       ///< some host has more threads than cores, so times are unreliable
   std::vector<std::string> hosts = {};  ///< [rank]
+  std::string model = {};               ///< of the processors, as text_of_ranks() gives it; empty: that of this host
 };
 
 /// Collective. `threads` is the number per rank. A host's cores are the union of its ranks' affinity masks, so two ranks bound to one core
@@ -23,6 +24,13 @@ Cores count_cores(MPI_Comm communicator, int threads = 1);
 
 /// The host of each rank as "n1: 0-3 8-11, n2: 4-7 12-15"; every second rank from 0 to 6 is 0-6:2.
 std::string placement_text(const std::vector<std::string>& hosts);
+
+/// Collective. Returns `own` if all ranks pass the same text, and otherwise each text with its ranks: "AVX-512: 0 2, AVX2: 1".
+/// Texts are cut at 255 characters.
+std::string text_of_ranks(MPI_Comm communicator, const std::string& own);
+
+/// The name and version of the compiler that built this program.
+std::string compiler();
 
 /// Returns the environment variables that configure MPI, UCX and NCCL, as sorted NAME=VALUE pairs separated by spaces. Omits per-rank
 /// launcher variables and sensitive values: keys, addresses and socket paths.

@@ -85,10 +85,11 @@ std::string describe_streams(const device::Queue& queue) {
 /// "host", or the device's name.
 std::string describe_device(const device::Queue* queue) { return queue ? device::properties().name : "host"; }
 
-/// The warnings about a case's data and options, in one line.
-std::string joined_warnings(const Settings& settings, const partitions::Dataset& dataset) {
+/// The warnings about a case's data, options and platform, in one line.
+std::string joined_warnings(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform) {
   std::vector<std::string> warnings = partitions::data_warnings(dataset);
   if (!settings.warning.empty()) warnings.push_back(settings.warning);
+  if (!platform.warning.empty()) warnings.push_back(platform.warning);
   return fmt::format("{}", fmt::join(warnings, "; "));
 }
 
@@ -119,7 +120,7 @@ class TypedCaseRunner : public CaseRunner {
         checkpoints_(out, {settings.case_string, build_, [this] { return data_digits(data_); }}, rules, communicator) {
     if (data_.python) require_same_task(settings, communicator, data_.python->initial_checksum(), "initial parameters");
     if (settings_.preflight)
-      preflight_ = preflight(settings_, data_.dataset, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
+      preflight_ = preflight(settings_, data_.dataset, platform_, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
       evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
       REQUIRE(settings_.eval_gossip == 0 || ctx_.task().has_classes(), "--eval-gossip {} records an accuracy; {} has none",
@@ -225,7 +226,8 @@ class TypedCaseRunner : public CaseRunner {
     Past past = past_;
     past.costs.step = step;
     gather_seconds(past.costs);
-    past.history += fmt::format("{}{} ranks on {} to step {}", past.history.empty() ? "" : ", ", communicator_.size(), host_name(), step);
+    past.history += fmt::format("{}{} ranks on {} with {} to step {}", past.history.empty() ? "" : ", ", communicator_.size(), host_name(),
+                                dnnl_support::instruction_set(), step);
     const double start = MPI_Wtime();
     const std::string error = checkpoints_.write(ctx_.state(), std::move(past));
     const bool is_end = demand == Checkpoints::Demand::write_and_stop;
@@ -253,19 +255,23 @@ class TypedCaseRunner : public CaseRunner {
                        cores_.is_oversubscribed ? " on fewer cores: timings are unreliable" : "");
   }
 
+  /// Collective.
+  Platform find_platform() {
+    TextPairs own = {{"device", describe_device(trainer_.queue())}, {"build", build_}};
+    if (data_.python) own.emplace_back("python", data_.python->python_version());
+    if (data_.python) own.emplace_back("pytorch", data_.python->pytorch_version());
+    return compare_platforms(communicator_, own);
+  }
+
   RunDescription describe(const std::string& command_line) {
     const auto format = [](const auto& value) { return fmt::format("{}", value); };
     RunDescription description;
     description.case_string = settings_.case_string;
     for (const auto& option : config_of(settings_)) description.config.push_back(option);
     description.environment = harness::describe_environment(cores_, command_line);
-    description.environment.emplace_back("onednn", dnnl_support::onednn_version());
-    description.environment.emplace_back("instruction_set", dnnl_support::instruction_set());
-    description.environment.emplace_back("device", describe_device(trainer_.queue()));
+    std::erase_if(description.environment, [](const auto& entry) { return entry.first == "compiler"; });  // rank 0's alone
+    description.environment.insert(description.environment.end(), platform_.facts.begin(), platform_.facts.end());
     description.environment.emplace_back("exchange", exchange_.transport().name());
-    description.environment.emplace_back("build", build_);
-    if (data_.python) description.environment.emplace_back("python", data_.python->python_version());
-    if (data_.python) description.environment.emplace_back("pytorch", data_.python->pytorch_version());
     if (settings_.threads > 1) description.environment.emplace_back("threads", fmt::format("{}", settings_.threads));
     if (trainer_.queue()) description.environment.emplace_back("cuda_streams", format(trainer_.queue()->streams()));
     if (trainer_.queue()) description.environment.emplace_back("cuda_graph", settings_.cuda_graph ? "on" : "off");
@@ -430,10 +436,11 @@ class TypedCaseRunner : public CaseRunner {
   const Settings& settings_;
   const exchange::Communicator& communicator_;
   const CaseData data_;
-  const std::string warning_ = joined_warnings(settings_, data_.dataset);
   const harness::Cores cores_;
   const std::string build_ = build_hash(settings_.options.text("algorithm"), settings_.options.text("model"));
   Trainer<T> trainer_;
+  const Platform platform_ = find_platform();
+  const std::string warning_ = joined_warnings(settings_, data_.dataset, platform_);
   Context<T>& ctx_ = trainer_.context();
   exchange::Exchange& exchange_ = ctx_.exchange();
   const exchange::Placement& placement_ = exchange_.placement();

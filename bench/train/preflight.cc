@@ -1,6 +1,7 @@
 #include "bench/train/preflight.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -10,10 +11,12 @@
 #include <numeric>
 #include <span>
 
+#include "bench/harness/environment.h"
 #include "bench/train/results/build_hash.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
+#include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {
 namespace {
@@ -112,12 +115,30 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
 
 }  // namespace
 
-std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const std::string& out, exchange::Exchange& training,
-                      int64_t message_bytes) {
+Platform compare_platforms(const Communicator& communicator, std::vector<std::pair<std::string, std::string>> more) {
+  Platform platform;
+  platform.facts = {
+      {"compiler", harness::compiler()}, {"onednn", dnnl_support::onednn_version()}, {"instruction_set", dnnl_support::instruction_set()}};
+  platform.facts.insert(platform.facts.end(), more.begin(), more.end());
+  std::vector<std::string> differences;
+  for (auto& [name, value] : platform.facts) {
+    const std::string of_all = harness::text_of_ranks(communicator.handle(), value);
+    if (of_all != value) differences.push_back(fmt::format("{} ({})", name, of_all));
+    value = of_all;
+  }
+  if (!differences.empty())
+    platform.warning =
+        fmt::format("the ranks differ in {}, so the bits may depend on where a worker runs", fmt::join(differences, " and "));
+  return platform;
+}
+
+std::string preflight(const Settings& settings, const partitions::Dataset& dataset, const Platform& platform, const std::string& out,
+                      exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
   int hosts = Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank() == 0;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &hosts, 1, MPI_INT, MPI_SUM, communicator.handle()));
   require_same_origin(settings, dataset, communicator);
+  REQUIRE(platform.warning.empty(), "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, training.state().bytes(), communicator);
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {  // auto would fall back silently
     const std::string obstacle = exchange::why_no_nccl(communicator, training.memory());

@@ -29,8 +29,11 @@ const OptionGroup kExecution = {
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is short. Results do not depend on it."},
-     {"patience", fmt::format("{}", exchange::kPatience), "Abort after this many seconds without progress on any rank. 0: no limit."},
-     {"preflight", "false", "Check that all ranks have the same program and data and that the disk has room, then time the exchange."},
+     {"patience", fmt::format("{}", exchange::kPatience),
+      "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
+      "SKEWBENCH_HEARTBEATS=off."},
+     {"preflight", "false",
+      "Check that all ranks have the same program, data and instruction set and that the disk has room, then time the exchange."},
      {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60), "Minutes between checkpoints. 0: only on SIGUSR1."},
      {"if-changed", "refuse", "Action if the program or data changed since the checkpoint: refuse | resume | restart."}}};
 
