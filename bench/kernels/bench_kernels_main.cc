@@ -45,6 +45,26 @@ struct CommandLine {
   bool is_list = false, needs_gpu = false;
 };
 
+/// Translates a filter of Google Benchmark into a regular expression. There, "all" selects every row and "-X" those that X does not.
+std::string regex_of_filter(const std::string& filter) {
+  if (filter == "all") return "";
+  if (filter.starts_with('-')) return fmt::format("^(?!.*(?:{}))", filter.substr(1));
+  return filter;
+}
+
+/// Google Benchmark writes half a second as 0.5 or 0.5s.
+std::string without_unit(std::string seconds) {
+  if (seconds.ends_with('s')) seconds.pop_back();
+  return seconds;
+}
+
+/// Throws for an option of Google Benchmark that has no meaning here, because rows have their own statistics and files.
+void require_known_benchmark_option(const CLI::App& app, const std::string& word) {
+  const std::string name = word.substr(0, word.find('='));
+  REQUIRE(!name.starts_with("--benchmark_") || app.get_option_no_throw(name),
+          "{} does not apply: only --benchmark_filter, --benchmark_min_time and --benchmark_list_tests do, and --out writes files", name);
+}
+
 void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--shapes", line.shapes, "Folder of shape files")->capture_default_str();
   app.add_option("--networks", line.networks, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
@@ -53,15 +73,19 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--cache", line.cache, "Cache state of the arrays at each call")
       ->check(CLI::IsMember({"all", "cold", "hot"}))
       ->capture_default_str();
-  app.add_option("--only", line.run.only, "Run only rows that match this regex");
-  app.add_option("--min-time", line.run.min_time_s, "Sampling time per row, in seconds")->check(CLI::PositiveNumber)->capture_default_str();
+  app.add_option("--only,--benchmark_filter", line.run.only, "Run only rows that match this regex;\n-REGEX leaves them out")
+      ->transform(regex_of_filter);
+  app.add_option("--min-time,--benchmark_min_time", line.run.min_time_s, "Sampling time per row, in seconds")
+      ->transform(without_unit)
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
   app.add_option("--limit", line.run.limit, "Max multiply-adds + words per translated kernel")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   app.add_option("--out", line.out, "Write OUT.jsonl and OUT.h5");
   app.add_option("--counts", line.counts, "File for the counts that make cuda-report reads");
   app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
-  app.add_flag("--list", line.is_list, "Print the row names and exit");
+  app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
 }
 
 /// Returns "" if there is a real GPU. Translated CUDA does not count.
@@ -149,6 +173,7 @@ int main(int argc, char** argv) {
   std::string words;
   for (int i = 0; i < argc; ++i) words += (i ? " " : "") + std::string(argv[i]);
   try {
+    for (int i = 1; i < argc; ++i) bench_kernels::require_known_benchmark_option(app, argv[i]);
     app.parse(argc, argv);
     int none = 1;
     benchmark::Initialize(&none, argv);

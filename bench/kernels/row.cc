@@ -24,9 +24,9 @@ int64_t sum(const std::vector<LaunchCount>& launches, int64_t LaunchCount::* par
 
 constexpr const char* kColumnsOfTimes = "   min    p50    p95   cv GFLOP/s  GB/s roof   ratio";
 std::string text_of_times(const Row& row) {
-  return fmt::format("{:>6} {:>6} {:>6} {:>3.0f}% {:>7} {:>5} {:>6}{}", text_of_seconds(row.seconds.minimum),
-                     text_of_seconds(row.seconds.p50), text_of_seconds(row.seconds.p95), 100 * row.seconds.cv,
-                     row.flops > 0 ? three_digits(row.gflops) : "", three_digits(row.gbps),
+  const std::string cv = row.seconds.cv < 9.995 ? fmt::format("{:.0f}%", 100 * row.seconds.cv) : ">10x";
+  return fmt::format("{:>6} {:>6} {:>6} {:>4} {:>7} {:>5} {:>6}{}", text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50),
+                     text_of_seconds(row.seconds.p95), cv, row.flops > 0 ? three_digits(row.gflops) : "", three_digits(row.gbps),
                      row.bound.empty() ? "" : fmt::format("{:.0f}% {}", 100 * row.roofline, row.bound.front()),
                      row.ratio > 0 ? fmt::format(" {:>5}", three_digits(row.ratio)) : "");
 }
@@ -118,15 +118,15 @@ void Table::print(const Row& row, const std::string& contest) {
     fmt::print("\n# {} ({})\n", contest, row.dimensions);
     contest_ = contest, columns_ = nullptr;
   }
-  const bool has_passed = row.verdict == "PASSED";
+  const bool has_numbers = row.verdict == "PASSED" || row.verdict == "NOISY";
   const char* const columns = row.is_timed ? kColumnsOfTimes : kColumnsOfCounts;
-  if (has_passed && columns != columns_) {
+  if (has_numbers && columns != columns_) {
     fmt::print("{:26} {}\n", "#", columns);
     columns_ = columns;
   }
   std::string label = row.name.substr(contest.size() + 1);
   if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
-  fmt::print("{:<6} {:<19} {}\n", row.verdict, label, !has_passed ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
+  fmt::print("{:<6} {:<19} {}\n", row.verdict, label, !has_numbers ? row.reason : row.is_timed ? text_of_times(row) : text_of_counts(row));
   std::fflush(stdout);
 }
 

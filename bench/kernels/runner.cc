@@ -12,6 +12,8 @@
 namespace skewbench::bench_kernels {
 namespace {
 
+constexpr double kMostVariation = 0.5;  // standard deviation / mean of a row that is not NOISY
+
 Row describe(const Contest& contest, const Contestant& contestant, bool is_cold) {
   Row row;
   row.operation = contest.operation, row.shape = contest.shape, row.dimensions = contest.dimensions, row.n = contest.n;
@@ -138,6 +140,10 @@ void Runner::finish(Entry& entry) {
     if (!is_first) row.ratio = first->second.seconds.p50 / row.seconds.p50, row.ratio_to = first->second.back_end;
   }
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") is_right_ = false;
+  if (row.verdict == "PASSED" && row.seconds.cv > kMostVariation) {
+    row.verdict = "NOISY";
+    row.reason = fmt::format("the result is right, but the times vary by {:.0f} %", 100 * row.seconds.cv);
+  }
   table_.print(row, entry.contest->name());
   keep_(row);
 }

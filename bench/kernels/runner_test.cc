@@ -38,6 +38,9 @@ struct Outcome {
   std::vector<Row> rows;
 };
 
+/// Whether the row's result is right. A busy machine can make any row NOISY.
+bool is_verified(const Row& row) { return row.verdict == "PASSED" || row.verdict == "NOISY"; }
+
 constexpr Peaks kNoLimit{1e30, 1e30, 0};
 
 Outcome run(Contest contest, const Peaks& peaks = kNoLimit, double min_time_s = 1e-5) {
@@ -55,7 +58,7 @@ TEST(Runner, IncorrectContestantIsNotTimed) {
   const Outcome outcome = run(twice("wrong", [](const Addresses& at) { at.at(1)[5] = 1; }));
   EXPECT_FALSE(outcome.is_right);
   ASSERT_EQ(outcome.rows.size(), 2u);
-  EXPECT_EQ(outcome.rows[0].verdict, "PASSED");
+  EXPECT_TRUE(is_verified(outcome.rows[0]));
   EXPECT_TRUE(outcome.rows[0].is_timed);
   EXPECT_GT(outcome.rows[0].seconds.p50, 0);
   EXPECT_EQ(outcome.rows[1].verdict, "INCORRECT");
@@ -98,8 +101,21 @@ TEST(Runner, TakesAtLeastFiveSamples) {
     write_twice(at);
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }));
-  ASSERT_EQ(outcome.rows[1].verdict, "PASSED");
+  ASSERT_TRUE(is_verified(outcome.rows[1]));
   EXPECT_EQ(outcome.rows[1].seconds.samples, 5);
+}
+
+// The calls take 1 ms, but the second sample takes 300: one call checks the result, and two choose the length of a sample.
+TEST(Runner, ARowWhoseTimesVaryWidelyIsNoisyButRight) {
+  int calls = 0;
+  const Outcome outcome = run(twice("disturbed", [&](const Addresses& at) {
+    write_twice(at);
+    std::this_thread::sleep_for(std::chrono::milliseconds(++calls == 5 ? 300 : 1));
+  }));
+  EXPECT_TRUE(outcome.is_right);
+  EXPECT_EQ(outcome.rows[1].verdict, "NOISY");
+  EXPECT_TRUE(outcome.rows[1].is_timed);
+  for (const Row& row : outcome.rows) EXPECT_EQ(row.verdict == "PASSED", row.seconds.cv <= 0.5) << row.name;
 }
 
 // At most 10,000 calls fit into the time, and fewer on a busy machine. Finding the number of samples takes a few attempts.
@@ -154,7 +170,7 @@ TEST(Operations, EveryContestantOfLeNetIsRight) {
   int rows = 0;
   Runner runner(options, kNoLimit, {}, [&](const Row& row) {
     ++rows;
-    EXPECT_EQ(row.verdict, "PASSED") << row.name << ": " << row.reason;
+    EXPECT_TRUE(is_verified(row)) << row.name << ": " << row.reason;
   });
   for (const Shape& shape : read_shapes("bench/kernels/shapes"))
     if (shape.network == "lenet")

@@ -29,11 +29,12 @@ class BenchKernelsTest(FolderTest):
         done = run("bin/bench_kernels", "--only", f"^{ROW}$", "--min-time", "0.001", "--out", str(out))
         self.assertEqual(done.returncode, 0, done.stderr)
         heading, _, row = done.stdout.splitlines()[-3:]
-        self.assertEqual(row.split()[0], "PASSED", done.stdout)
+        verdict = row.split()[0]
+        self.assertIn(verdict, ("PASSED", "NOISY"), done.stdout)
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], ROW)
         self.assertLessEqual(max(map(len, done.stdout.splitlines())), 80, done.stdout)
         header, row = map(json.loads, Path(f"{out}.jsonl").read_text().splitlines())
-        self.assertEqual((header["schema"], row["case"], row["verdict"]), (1, ROW, "PASSED"))
+        self.assertEqual((header["schema"], row["case"], row["verdict"]), (1, ROW, verdict))
         self.assertLessEqual(row["t_min_s"], row["t_p50_s"])
         self.assertEqual(row["least_bytes_read"], 4 * 8 * 6272)
         import h5py
@@ -41,6 +42,16 @@ class BenchKernelsTest(FolderTest):
         with h5py.File(f"{out}.h5") as file:
             self.assertEqual(file["rows/case"][0].decode(), ROW)
             self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
+
+    def test_the_options_of_google_benchmark(self):
+        def listed(pattern):
+            options = ("--networks=lenet", "--batches=8", "--benchmark_min_time=0.1s", "--benchmark_list_tests=true")
+            return set(run("bin/bench_kernels", *options, f"--benchmark_filter={pattern}").stdout.splitlines())
+
+        self.assertEqual(listed(f"^{ROW}$"), {ROW})
+        self.assertEqual(listed("-relu|cold"), listed("all") - listed("relu|cold"))
+        self.assertTrue(listed("-relu|cold"))
+        self.assertIn("--benchmark_repetitions does not apply", self.refused("--benchmark_repetitions=3"))
 
     def test_refusals(self):
         self.assertIn("no row matches", self.refused("--only", "no such row"))

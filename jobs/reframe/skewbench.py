@@ -59,7 +59,7 @@ class Benchmark(rfm.RunOnlyRegressionTest):
     def rows(self):
         """Returns the machine description, followed by the measurements that --out=rows wrote."""
         facts, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
-        return [facts, *(row for row in rows if row["verdict"] == "PASSED")]  # others were skipped, or the check would have failed
+        return [facts, *(row for row in rows if row["verdict"] in ("PASSED", "NOISY"))]  # others were skipped, or the check has failed
 
 
 class WholeNodes(Benchmark):
