@@ -1,6 +1,8 @@
 """Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes."""
 
+import atexit
 import contextlib
+import fcntl
 import functools
 import math
 import os
@@ -11,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import uuid
 from pathlib import Path
@@ -216,12 +219,42 @@ def temporary_base(*preferred):
     return max(free, key=free.get)
 
 
+def _lock_name():
+    """The file in a process folder that its owner keeps locked. It names this boot, since other hosts may not see the lock."""
+    return ".owner-" + Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+
+
+def _lock(folder):
+    """Marks a process folder as in use until this process ends. The file gets its name only once it is locked."""
+    descriptor, path = tempfile.mkstemp(dir=folder)
+    with contextlib.suppress(OSError):  # a file system without locks
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        os.rename(path, Path(folder, _lock_name()))
+
+
+def _remove_abandoned_folders(base):
+    """Removes this user's process folders whose owner has ended."""
+    for folder in Path(base).glob("skewbench-*"):
+        with contextlib.suppress(OSError):  # it is in use, or no process folder
+            if folder.lstat().st_uid == os.geteuid():
+                with open(folder / _lock_name(), "r+b") as lock:
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    shutil.rmtree(folder)
+
+
 @functools.lru_cache(maxsize=None)
 def process_folder(*preferred):
-    """A folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed."""
+    """A folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed.
+
+    If the guard is killed too, as at the end of a container or a batch job, the next process that makes a folder there removes it.
+    """
     _, guard = _guard()
-    folder = tempfile.mkdtemp(prefix="skewbench-", dir=temporary_base(*preferred))
+    base = temporary_base(*preferred)
+    _remove_abandoned_folders(base)
+    folder = tempfile.mkdtemp(prefix="skewbench-", dir=base)
+    _lock(folder)
     os.write(guard, f"{folder}\n".encode())
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
     return folder
 
 
@@ -329,15 +362,49 @@ def suspend(process):
     send_signal(signal.SIGCONT, members)
 
 
+_TIMEOUT_REPORT = re.compile(r"(\w+): (a )?rank .*: timed out$")  # of comm/exchange/watchdog.cc; jobs/slurm_job.sh looks for it too
+_SECONDS_TO_EXIT = 10
+
+
+def watch(process, lines):
+    """Yields `lines`, the error output of the launcher `process`. Kills the launcher if it outlasts a rank's timeout by 10 s.
+
+    Open MPI's launcher waits for all hosts to confirm the end of a run, even for one that is cut off.
+    """
+    killed = threading.Event()
+
+    def kill():
+        if process.poll() is None:
+            killed.set()
+            send_signal(signal.SIGKILL, session_members(process.pid))
+
+    timer = threading.Timer(_SECONDS_TO_EXIT, kill)
+    timer.daemon = True
+    program = None  # that timed out
+    for line in lines:
+        report = _TIMEOUT_REPORT.match(line)
+        if report and not program:
+            program = report[1]
+            timer.start()
+        yield line
+    if killed.is_set():
+        yield f"{program}: the launcher was still waiting {_SECONDS_TO_EXIT} s after the timeout; a host may be cut off\n"
+
+
 def run(command, quiet=False, on_device=False):
-    """Runs a program, stops any processes that it leaves behind, and returns its exit code."""
+    """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
     sys.stdout.flush()
-    process = subprocess.Popen([str(part) for part in command], env=environment(on_device), stdin=subprocess.DEVNULL,
-                               stdout=subprocess.DEVNULL if quiet else None, start_new_session=True)
+    process = subprocess.Popen([str(part) for part in command], env=environment(on_device), stdin=subprocess.DEVNULL, text=True,
+                               errors="replace", stdout=subprocess.DEVNULL if quiet else None, stderr=subprocess.PIPE,
+                               start_new_session=True)
+    forwarder = threading.Thread(target=sys.stderr.writelines, args=[watch(process, process.stderr)], daemon=True)
+    forwarder.start()
     try:
-        return process.wait()
+        code = process.wait()
     finally:
         end(process)
+        forwarder.join(5)
+    return code if code >= 0 else 128 - code
 
 
 def termination_target(leader):

@@ -2,12 +2,13 @@
 
 import contextlib
 import os
+import shlex
 import signal
 import subprocess
 import sys
 from pathlib import Path
 
-from analysis.fixture import ROOT, FolderTest, wait_for
+from analysis.fixture import ROOT, FolderTest, wait_for, write_file
 from jobs.end_to_end.train_run_test import SECONDS, SMALL, TRAIN, words
 
 ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "100000"}
@@ -77,6 +78,20 @@ class Signals(FolderTest):
     def test_killed_claims_leave_nothing(self):
         self.sweep_file('source = "a paper"\n', '[[finding]]\nsentence = "good"\nmetric = "accuracy"\nof = {}\nabove = 84\n')
         self.assert_ends(self.start(*self.job("claims.py", "--files", self.folder, "--results", self.folder)), signal.SIGKILL)
+
+    def test_every_command_ends_a_launcher_that_hangs_after_a_timeout(self):
+        hangs = '[ "$1" = --version ] && exit\necho "train: rank 0, step 1: waits in MPI_Bcast, for 600 s: timed out" >&2\nexec sleep 1000'
+        mpirun = shlex.quote(str(write_file(self.folder / "mpirun", f"#!/bin/sh\n{hangs}\n", executable=True)))
+        cluster = write_file(self.folder / "cluster.toml", f'time = "10:00"\nranks-per-node = 3\nlauncher = "{mpirun}"\n')
+        sweep = write_file(self.folder / "endless.toml", SWEEP.format("") + "[[grid]]\nseed = [1]\n")
+        subprocess.check_output(self.job("slurm.py", sweep, cluster, "--results", self.folder / "job", "--dry-run"))
+        commands = [self.train(), self.job("bench_comm.py"), self.job("sweep.py", "run", sweep, "--results", self.folder / "sweep"),
+                    ["bash", self.folder / "job/endless/slurm/1.sh"]]
+        for process in [self.start("env", f"MPIRUN={mpirun}", *command, until=lambda: True) for command in commands]:
+            self.assertNotEqual(process.wait(60), 0, process.args)
+        logs = [log.read_text() for log in self.folder.rglob("*.log")]
+        self.assertEqual(["the launcher was still waiting" in log for log in logs], [True, True], logs)
+        wait_for(lambda: not self.processes())
 
     def test_a_killed_job_script_leaves_nothing(self):
         (cluster := self.folder / "cluster.toml").write_text('time = "10:00"\nranks-per-node = 3\n')

@@ -127,6 +127,31 @@ class Machines(FolderTest):
         self.assertEqual(launched("0,2,5", "bench_comm.py", "--memory", "host,device"), "3 any")
 
 
+class Leftovers(unittest.TestCase):
+    """At the end of a container, the guard dies together with its owner."""
+
+    def make_folder(self, then="pass", prefix=()):
+        """Makes a process folder in another process, which `then` goes on. Returns that process and the folder."""
+        code = f"from jobs import launch; print(launch.process_folder('/dev/shm'), flush=True); {then}"
+        process = subprocess.Popen([*prefix, sys.executable, "-c", code], cwd=ROOT, text=True, stdin=subprocess.PIPE,
+                                   stdout=subprocess.PIPE)
+        self.addCleanup(process.communicate)
+        return process, Path(process.stdout.readline().strip())
+
+    def test_a_container_leaves_no_folder_for_long(self):
+        container = ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--pid", "--fork", "--mount-proc"]
+        if (tried := subprocess.run([*container, "true"], capture_output=True, text=True)).returncode:
+            self.skipTest(f"no namespace for processes: {tried.stderr.strip()}")
+        _, in_use = self.make_folder("import sys; sys.stdin.read()", container)
+        foreign = Path(tempfile.mkdtemp(prefix="skewbench-", dir=in_use.parent))
+        self.addCleanup(foreign.rmdir)
+        crashed, abandoned = self.make_folder("import os; os._exit(1)", container)
+        crashed.wait()
+        ended, own = self.make_folder(prefix=container)
+        ended.wait()
+        self.assertEqual([folder.exists() for folder in (abandoned, own, in_use, foreign)], [False, False, True, True])
+
+
 class Choices(unittest.TestCase):
     def test_ranks_are_bound_where_each_thread_has_a_core(self):
         def options(*own, **how):

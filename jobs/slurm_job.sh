@@ -26,14 +26,26 @@ supervise() {
   (echo >&9)
 }
 
+# Kills the launcher $1 if it outlasts a rank's timeout by 10 s, like watch() of jobs/launch.py. Skips $2 bytes of the log.
+watch_launcher() {
+  grep -qE '^train: (a )?rank .*: timed out$' < <(tail -c +$(($2 + 1)) -F --pid=$1 "$log") || return
+  timeout 10 tail -f --pid=$1 /dev/null
+  [ $? = 124 ] || return
+  echo "train: the launcher was still waiting 10 s after the timeout; a host may be cut off" >>"$log"
+  kill -KILL $1
+}
+
 # Runs the case in line $line, unless it has a result.
 run_case() {
   eval "set -- $(sed -n "${line}p" "$cases")"
   result=${!#}
   log=${result%.h5}.log
   [ -e "$result" ] && return
+  earlier=$(stat -c %s "$log" 2>/dev/null)
   { mark "start pid $BASHPID on $here${job:+, job $job}: $*"; exec "$@"; } >>"$log" 2>&1 &
-  supervise $!
+  launcher=$!
+  (watch_launcher $launcher ${earlier:-0} &>/dev/null &)
+  supervise $launcher
   [ "$code$warned" = 0yes ] && [ ! -e "$result" ] && code=$stopped status=$stopped  # mpirun of MPICH 4.0 may lose the code after a signal
   if [ -n "$job" ] && [ $code != $stopped ] && [ ! -e "$result" ]; then
     [[ $(scontrol show job "$job") == *JobState=COMPLETING* ]] && return  # the job was cancelled or preempted: the case did not fail

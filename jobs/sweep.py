@@ -114,8 +114,9 @@ class Running:
             self.log.write(f"{text}\n".encode(errors="surrogateescape"))
 
     def _read(self):
-        for raw in self.process.stdout:
-            text = raw.decode(errors="replace").rstrip()
+        lines = (raw.decode(errors="replace") for raw in self.process.stdout)
+        for line in launch.watch(self.process, lines):
+            text = line.rstrip()
             self._note(text)
             if text.startswith("train: "):
                 self.message = self.message or text  # the first is the error; the rest are the other ranks' positions
