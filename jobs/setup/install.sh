@@ -37,8 +37,11 @@ esac
 parts="$compiler $mpi hdf5 onednn gtest benchmark cli11 fmt zlib python"
 [ -n "${DATA:-}" ] || parts+=" fashion_mnist"  # DATA may hold any dataset
 [ "${OPTIONAL:-}" != all_but_python ] || parts=python
-# Only root can start Slurm's daemons for the tests. They are not installed on a laptop.
-[ "${CI:-}" != true ] || is_optional tools || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null || parts+=" slurm"
+# Only root can make network namespaces and start Slurm's daemons for the tests. The daemons are not installed on a laptop.
+if ! is_optional tools && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+  [ "${APT:-}" = no ] || parts+=" hosts"
+  [ "${CI:-}" != true ] || parts+=" slurm"
+fi
 
 label() {
   case $1 in
@@ -53,6 +56,7 @@ label() {
     zlib) echo zlib ;;
     fashion_mnist) echo Fashion-MNIST ;;
     python) echo "Python 3.9 or later with venv" ;;
+    hosts) echo "ip and tc, for tests on several hosts" ;;
     slurm) echo "Slurm's daemons" ;;
   esac
 }
@@ -95,7 +99,8 @@ probe() {
     zlib) links "$cxx" zlib.h -lz ;;
     fashion_mnist) images ;;
     python) [ "${PIP:-}" = no ] || [ -e "$build/venv/requirements" ] || find_python ;;
-    slurm) daemons ;;
+    hosts) commands ip tc ;;
+    slurm) commands munged slurmctld slurmd ;;
   esac
 }
 
@@ -108,10 +113,10 @@ launcher() {
   return 1
 }
 
-daemons() {
+commands() {
   local name
-  for name in munged slurmctld slurmd; do
-    PATH=$PATH:/usr/sbin command -v $name >/dev/null || { echo "no $name"; return 1; }
+  for name; do
+    PATH=$PATH:/usr/sbin:/sbin command -v $name >/dev/null || { echo "no $name"; return 1; }
   done
 }
 
