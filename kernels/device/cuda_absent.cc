@@ -2,6 +2,7 @@
 #include "kernels/base/error.h"
 #include "kernels/device/device.h"
 #include "kernels/device/ipc.h"
+#include "kernels/device/nvtx.h"
 
 namespace skewbench::device {
 
@@ -36,5 +37,7 @@ void Event::hold(Stream) { fail_without_cuda(); }
 void Event::wait() { fail_without_cuda(); }
 bool Event::has_completed() { fail_without_cuda(); }
 double Event::seconds_since(Event&) { fail_without_cuda(); }
+void push_range(const char*) {}
+void pop_range() {}
 
 }  // namespace skewbench::device
