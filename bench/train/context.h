@@ -20,6 +20,7 @@
 #include "comm/codec/codecs.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/exchange.h"
+#include "comm/exchange/phase_timer.h"
 #include "comm/gossip/gossip.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/parameters.h"
@@ -87,12 +88,7 @@ class Context {
     memory().upload(initial_.data(), start.data(), layout_.size() * static_cast<int64_t>(sizeof(T)));
     for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
     gradients_.emplace_back(memory(), layout_.size());
-    task.between_layers = [this] {
-      double& exchanging = meter().seconds.exchange;
-      const double before = exchanging;
-      exchange_.progress();
-      meter().seconds.compute -= exchanging - before;  // the compute timer keeps running
-    };
+    task.between_layers = [this] { exchange_.progress(); };
   }
   ~Context() {
     task_.between_layers = [] {};
@@ -183,7 +179,7 @@ class Context {
   /// Runs any other computation of `worker`, and charges the virtual clock for the gradients of `samples` samples.
   template <class Action>
   auto compute(int worker, double samples, Action action) {
-    const Timed timed(meter().seconds.compute);
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     clock().compute(worker, samples);
     return action();
   }
@@ -209,7 +205,7 @@ class Context {
   };
   /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
   void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
-    const Timed timed(meter().seconds.compute);
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     apply(update_of(optimizer, parameters, gradient, out, first, second));
   }
   /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch.
@@ -271,7 +267,7 @@ class Context {
   /// Collective. Takes one record per local worker and returns the records of all workers, in worker order.
   template <class Record>
   std::vector<Record> all_gather(const std::vector<Record>& local) {
-    const Timed timed(meter().seconds.exchange);
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::exchange);
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), meter(), local);
   }
 
@@ -314,16 +310,6 @@ class Context {
   }
 
  private:
-  class Timed {  // adds the time of a scope to a phase
-   public:
-    explicit Timed(double& seconds) : seconds_(seconds), start_(MPI_Wtime()) {}
-    ~Timed() { seconds_ += MPI_Wtime() - start_; }
-
-   private:
-    double& seconds_;
-    double start_;
-  };
-
   struct Loss {
     int worker;
     int64_t step;
@@ -338,7 +324,7 @@ class Context {
   template <class Action>
   void train_with(int worker, const Batch& batch, Action enqueue) {
     {
-      const Timed timed(meter().seconds.compute);  // settle() times itself
+      const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);  // settle() times itself
       enqueue(pending_losses_.emplace_back(Loss{worker, step_, 0.0}).loss);
     }
     clock().compute(worker, static_cast<double>(batch.count));
@@ -355,7 +341,7 @@ class Context {
 
   /// Waits for the device and records the pending losses.
   void settle() {
-    const Timed timed(meter().seconds.compute);
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     task_.settle();
     for (const Loss& loss : pending_losses_) record_loss(loss);
     pending_losses_.clear();

@@ -65,7 +65,7 @@ EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
 
 template <class T>
 std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool full) {
-  const double start = MPI_Wtime();
+  const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::evaluation);
   const exchange::Exchange& training = ctx_.exchange();
   const bool on_device = ctx_.memory().on_device();
   StateTable state(ctx_.first(), ctx_.last(), ctx_.memory());
@@ -78,7 +78,6 @@ std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool ful
     averaging.run(round, {{x, mixed}});
     std::swap(x, mixed);
   }
-  ctx_.meter().seconds.evaluation += MPI_Wtime() - start;
   const EvaluationNumbers numbers = evaluate_models(x, full, /*at_start=*/false);
   std::vector<double> accuracy(static_cast<std::size_t>(ctx_.workers()), std::numeric_limits<double>::quiet_NaN());
   for (std::size_t k = 0; k < evaluated_.size(); ++k) accuracy[static_cast<std::size_t>(evaluated_[k])] = numbers.accuracy[k];
@@ -87,7 +86,7 @@ std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool ful
 
 template <class T>
 EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, bool at_start) {
-  const double start = MPI_Wtime();
+  const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::evaluation);
   const Batch samples = full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
                              : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
   const int n = ctx_.workers();
@@ -117,7 +116,6 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const Evaluation average = evaluate_in_blocks(mean, samples);
   numbers.loss_of_average = average.loss_sum / count;
   numbers.accuracy_of_average = share(average.correct, count);
-  ctx_.meter().seconds.evaluation += MPI_Wtime() - start;
   return numbers;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "comm/exchange/phase_timer.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
 #include "kernels/mix/mix.h"
@@ -86,10 +87,8 @@ void AllReduce<T>::gather() {
 
 template <class T>
 const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
-  const double start = MPI_Wtime();
+  const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   if (placement_.ranks() > 1) scatter(source);
-  const double mixing = MPI_Wtime();
-  meter_.seconds.exchange += mixing - start;
 
   const int64_t begin = slice_begin(placement_.first()), own = slice_begin(placement_.last()) - begin;
   std::vector<mix::Input<T>> inputs;
@@ -98,16 +97,16 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
     const T* data = placement_.hosts(i) ? source(i) + begin : own > 0 ? static_cast<const T*>(received_[remote++].data) : nullptr;
     inputs.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
   }
-  if (own > 0) mix::mix<T>(transport_.memory(), inputs, own, result_.data() + begin, 1);
+  if (own > 0) {
+    const exchange::PhaseTimer mixing(meter_, exchange::Phase::mix);
+    mix::mix<T>(transport_.memory(), inputs, own, result_.data() + begin, 1);
+  }
   if (placement_.ranks() > 1) transport_.await_release();  // the sources may change after this
-  const double gathering = MPI_Wtime();
-  meter_.seconds.mix += gathering - mixing;
 
   if (placement_.ranks() > 1) gather();
   count_bytes();
   const auto n = static_cast<double>(placement_.workers());
   meter_.clock.run_ring_rounds(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);
-  meter_.seconds.exchange += MPI_Wtime() - gathering;
   return result_.data();
 }
 

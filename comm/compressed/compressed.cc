@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "comm/exchange/all_gather.h"
+#include "comm/exchange/phase_timer.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::compressed {
@@ -48,17 +49,18 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
   const exchange::Placement& placement = exchange_.placement();
   const auto kept = [&](int i) { return exchange_.state().template worker<T>(kept_, i).data(); };
   const auto given = [&](int i) -> const T* { return kept_ < 0 ? source(i) : kept(i); };
-  const double start = MPI_Wtime();
-  for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i) combine(kept(i), 1, source(i), kept(i));
-  agree(given);
-  for (int i = placement.first(); i < placement.last(); ++i) {
-    codec_.encode(round_, i, given(i), message(i));
-    exchange_.post(channel_, i, {message(i), i == listener_ ? 0 : codec_.words()});
-    if (kept_ < 0) continue;
-    codec_.decode(round_, {message(i), static_cast<std::size_t>(codec_.words())}, decoded_.data());
-    combine(kept(i), -codec_.weight(), decoded_.data(), kept(i));
+  {
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
+    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i) combine(kept(i), 1, source(i), kept(i));
+    agree(given);
+    for (int i = placement.first(); i < placement.last(); ++i) {
+      codec_.encode(round_, i, given(i), message(i));
+      exchange_.post(channel_, i, {message(i), i == listener_ ? 0 : codec_.words()});
+      if (kept_ < 0) continue;
+      codec_.decode(round_, {message(i), static_cast<std::size_t>(codec_.words())}, decoded_.data());
+      combine(kept(i), -codec_.weight(), decoded_.data(), kept(i));
+    }
   }
-  exchange_.meter().seconds.encode += MPI_Wtime() - start;
   exchange_.run(phase, {channel_});
 }
 
@@ -66,8 +68,7 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
 template <class T>
 void Compressed<T>::add(const std::vector<Sum>& sums) {
   const exchange::Placement& placement = exchange_.placement();
-  const double start = MPI_Wtime();
-  double seconds = 0;  // spent decoding
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
   for (int from = 0; from < placement.workers(); ++from) {
     bool is_decoded = false;
     const auto add_to = [&](int i) {
@@ -77,9 +78,10 @@ void Compressed<T>::add(const std::vector<Sum>& sums) {
         if (at == row.worker.end() || *at != from) continue;
         const exchange::Slice slice = from == i ? exchange::Slice{message(i), codec_.words()} : exchange_.received(channel_, from, i);
         REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}", i, from);
-        const double decoding = MPI_Wtime();
-        if (!is_decoded) codec_.decode(round_, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, decoded_.data());
-        seconds += MPI_Wtime() - decoding;
+        if (!is_decoded) {
+          const exchange::PhaseTimer decoding(exchange_.meter(), exchange::Phase::decode);
+          codec_.decode(round_, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, decoded_.data());
+        }
         is_decoded = true;
         combine(out(i), row.weight[static_cast<std::size_t>(at - row.worker.begin())] * codec_.weight(), decoded_.data(), out(i));
       }
@@ -88,8 +90,6 @@ void Compressed<T>::add(const std::vector<Sum>& sums) {
     for (const int to : exchange_.topology().graph(phase_).out(from))
       if (placement.hosts(to)) add_to(to);
   }
-  exchange_.meter().seconds.decode += seconds;
-  exchange_.meter().seconds.mix += MPI_Wtime() - start - seconds;
   exchange_.release();
 }
 

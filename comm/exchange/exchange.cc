@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "comm/exchange/phase_timer.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/random.h"
@@ -166,7 +167,7 @@ void Exchange::repeat(int64_t round, int64_t phase, const std::vector<int>& chan
 }
 
 void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>& channels) {
-  const double start = MPI_Wtime();
+  const PhaseTimer timer(meter_, Phase::exchange);
   REQUIRE(active_channels_.empty(), "round {} begins before the last one ended", round);
   release();
   const PhasePlan& phase = phase_plan(phase_index);
@@ -194,7 +195,6 @@ void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>&
     if (on_device_.is_used) transport_->begin_along(on_device_.routes, on_device_.sends, on_device_.receives);
     is_released_ = false;
   }
-  meter_.seconds.exchange += MPI_Wtime() - start;
 }
 
 /// Assigns buffer space to each message from another rank. Messages that are read in place keep a null address.
@@ -283,10 +283,9 @@ void Exchange::advance_clocks() {
 
 void Exchange::progress() {
   if (active_channels_.empty() || communicator().size() == 1) return;
-  const double start = MPI_Wtime();
+  const PhaseTimer timer(meter_, Phase::exchange);
   if (on_host_.is_used) host().progress();
   if (on_device_.is_used) transport_->progress();
-  meter_.seconds.exchange += MPI_Wtime() - start;
 }
 
 int64_t Exchange::await_transports(int64_t bytes) {
@@ -300,20 +299,17 @@ int64_t Exchange::await_transports(int64_t bytes) {
 
 int64_t Exchange::await(int64_t bytes) {
   REQUIRE(!active_channels_.empty(), "no round is in progress");
-  const double start = MPI_Wtime();
-  const int64_t here = await_transports(bytes);
-  meter_.seconds.wait += MPI_Wtime() - start;
-  return here;
+  const PhaseTimer timer(meter_, Phase::wait);
+  return await_transports(bytes);
 }
 
 void Exchange::end() {
-  const double start = MPI_Wtime();
+  const PhaseTimer timer(meter_, Phase::wait);
   await_transports(kWhole - 1);
   if (is_timed_) advance_clocks();
   const auto is_in_place = [this](int handle) { return channels_[static_cast<std::size_t>(handle)].spec.is_read_in_place; };
   if (std::ranges::none_of(active_channels_, is_in_place)) await_release();
   active_channels_.clear();
-  meter_.seconds.wait += MPI_Wtime() - start;
 }
 
 void Exchange::await_release() {
@@ -328,9 +324,8 @@ void Exchange::release() {
     is_released_ = true;
     return;
   }
-  const double start = MPI_Wtime();
+  const PhaseTimer timer(meter_, Phase::wait);
   await_release();
-  meter_.seconds.wait += MPI_Wtime() - start;
 }
 
 void Exchange::run(int64_t phase, const std::vector<int>& channels) {

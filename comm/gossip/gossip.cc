@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "comm/exchange/phase_timer.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::gossip {
@@ -147,11 +148,9 @@ void Gossip<T>::mix_numbers() {
 
 template <class T>
 void Gossip<T>::end() {
-  double& seconds = exchange_.meter().seconds.mix;
   const auto timed = [&](auto action) {
-    const double start = MPI_Wtime();
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     action();
-    seconds += MPI_Wtime() - start;
   };
   if (packs()) timed([&] { pack(/*with_remote_receivers=*/false); });
   for (int64_t begin = 0; begin < count_;) {  // mix each piece as it arrives

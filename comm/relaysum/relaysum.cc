@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "comm/exchange/phase_timer.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::relaysum {
@@ -80,10 +81,11 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
     post(round - 1);  // after a resume, resend the last round to refill the receive buffers
     exchange_.repeat(exchange_.state().template global<int64_t>(rounds_)[1], 0, channels(round - 1));
   }
-  const double start = MPI_Wtime();
-  form_counts();
-  form_messages(/*with_remote_receivers=*/true);
-  exchange_.meter().seconds.mix += MPI_Wtime() - start;
+  {
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
+    form_counts();
+    form_messages(/*with_remote_receivers=*/true);
+  }
   post(round);
   exchange_.state().template global<int64_t>(rounds_)[1] = exchange_.rounds();
   exchange_.begin(0, channels(round));
@@ -131,16 +133,16 @@ void RelaySum<T>::form_messages(bool with_remote_receivers) {
 
 template <class T>
 void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
-  const double start = MPI_Wtime();
-  form_messages(/*with_remote_receivers=*/false);
-  exchange_.meter().seconds.mix += MPI_Wtime() - start;
+  {
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
+    form_messages(/*with_remote_receivers=*/false);
+  }
   int64_t longest = 0;
   for (const Lane& lane : lanes_) longest = std::max(longest, lane.length);
   for (int64_t begin = 0; begin < longest;) {  // mix each piece as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
-    const double mixing = MPI_Wtime();
+    const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     for (int id = 0; id < std::ssize(lanes_); ++id) mix(id, begin, end, destination, reference);
-    exchange_.meter().seconds.mix += MPI_Wtime() - mixing;
     begin = end;
   }
   exchange_.end();
