@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "bench/train/case_runner.h"
+#include "bench/train/results/trace.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
@@ -83,7 +84,12 @@ int run(int argc, char** argv) {
     settings.cuda_graph = line.cuda_graph;
     settings.cuda_streams = line.cuda_streams;
     const std::string out = line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;
-    return train(*start_case(settings, out, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator, line.checkpoints));
+    std::optional<Trace> trace;
+    if (!line.trace.empty()) agreed([&] { trace.emplace(line.trace, communicator); });
+    const int code =
+        train(*start_case(settings, out, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator, line.checkpoints));
+    if (trace) agreed([&] { trace->write(settings.case_string); });
+    return code;
   } catch (const AgreedError& error) {
     // The launcher terminates the other ranks when the first one fails. They need not report their position.
     std::signal(SIGTERM, SIG_IGN);

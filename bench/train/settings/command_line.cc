@@ -41,7 +41,8 @@ const OptionGroup kOutput = {
     "Case and result",
     {{"out", "", "Result file, NAME.h5. FOLDER/ stands for FOLDER/TOPOLOGY-ALGORITHM-SKEW-DIGITS.h5.", kCommon},
      {"case", "", "All options as one string, as printed in logs.", kCommon},
-     {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."}}};
+     {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
+     {"trace", "", "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the case."}}};
 
 const OptionGroup kQueries = {
     "Print and exit",
@@ -204,6 +205,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.data = given["data"];
   line.out = given["out"];
   line.variant = given["variant"];
+  line.trace = given["trace"];
+  REQUIRE(line.trace.empty() || line.trace != line.out, "--trace and --out must name different files, not both {}", line.out);
   line.preflight = given["preflight"] != "false";
   line.patience = parse_number(given["patience"], "--patience");
   REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);
