@@ -39,6 +39,13 @@ def read(path):
     return CommResult(path, facts, [dict(zip(columns, values)) for values in zip(*columns.values())])
 
 
+def size_text(count):
+    """Formats a vector's size exactly, as briefly as possible: 1 MB, 4 KiB."""
+    units = {"GB": 10**9, "MB": 10**6, "kB": 10**3, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "B": 1}
+    texts = [f"{count // size} {name}" for name, size in units.items() if count % size == 0]
+    return min(texts, key=len)
+
+
 def time_text(seconds):
     """Formats a time with three digits: 4.04 ms."""
     for unit, size in (("s", 1), ("ms", 1e-3), ("us", 1e-6)):

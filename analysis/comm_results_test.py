@@ -55,6 +55,10 @@ class CommResultsTest(FolderTest):
         self.assertIn("B is 1 FASTER, 1 SLOWER, 1 SAME, 1 INCORRECT", text)
         self.assertLessEqual(max(map(len, text.splitlines())), 80)
 
+    def test_sizes_are_exact(self):
+        sizes = (4, 1500, 4096, 256_000, 2**20, 16 * 10**6)
+        self.assertEqual(list(map(comm_results.size_text, sizes)), ["4 B", "1500 B", "4 KiB", "256 kB", "1 MiB", "16 MB"])
+
     def test_differing_environments_are_listed(self):
         text = self.compare([row()], [row()], latency_s="2.0e-06", mpi="MPICH 4")
         self.assertRegex(text, r"latency_s\n  A  1e-06\n  B  2e-06\nmpi\n  A  -\n  B  MPICH 4\n")
@@ -73,6 +77,13 @@ class CommResultsTest(FolderTest):
         old = row()
         old["way"] = old.pop("transport")
         self.assertEqual(comm_results.read(write(self.folder / "x.h5", [old])).rows, [row()])
+
+    def test_rows_without_bandwidth_are_drawn_and_named(self):
+        none = {"bandwidth": float("nan"), "limit_share": float("nan"), "touched_bytes": 0, "hidden_share": 0.5}
+        rows = [row(bytes=size, operation=operation, **none) for operation in ("exchange", "overlap") for size in (10**4, 10**6)]
+        exchange, overlap = comm_figure.draw(comm_results.read(write(self.folder / "comm.h5", rows)), self.folder / "comm")
+        self.assertIn("shared (passes pointers)", Path(exchange).read_text())
+        self.assertIn("exchange hidden behind", Path(overlap).read_text())
 
     def test_a_figure_for_each_operation(self):
         rows = [row(1e-6 + size / speed, bytes=size, transport=transport, operation=operation)

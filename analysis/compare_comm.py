@@ -76,7 +76,7 @@ def comparison(a, b):
 
 
 def axis_text(axis, row):
-    return result_table.bytes_text(row[axis]) if axis == "bytes" else str(row[axis])
+    return comm_results.size_text(row[axis]) if axis == "bytes" else str(row[axis])
 
 
 def time(row):

@@ -8,17 +8,23 @@
 namespace skewbench::bench_comm {
 namespace {
 
+/// Counts the payload of every edge, as the transports do. Unlike them, the baseline sends a vector once per edge, not once per rank.
+void count_baseline_round(CaseFixture& fixture) {
+  for (const auto& [from, to] : fixture.topology.graph(0).edges()) {
+    if (!fixture.placement.hosts(from)) continue;
+    exchange::EdgeBytes& bytes = fixture.meter.ledger.on(from, to);
+    bytes.payload += fixture.config.bytes;
+    if (!fixture.placement.hosts(to)) bytes.wire += fixture.config.bytes;
+  }
+}
+
 /// Packs one vector per directed edge, sends all with one MPI_Neighbor_alltoallv, and sums in a loop per worker.
 class BaselineGossip : public WeightedOperation {
  public:
   explicit BaselineGossip(CaseFixture& fixture)
       : WeightedOperation(fixture, fixture.topology), weights_(fixture.topology.mixing(0)),
         messages_(fixture.exchange.communicator(), fixture.placement, fixture.topology.graph(0), fixture.count,
-                  NeighbourAlltoallv::Edges::all) {
-    for (const auto& [from, to] : fixture.topology.graph(0).edges())
-      if (fixture.placement.hosts(from))
-        (fixture.placement.hosts(to) ? local_edges_ : remote_edges_).push_back(&fixture.meter.ledger.on(from, to));
-  }
+                  NeighbourAlltoallv::Edges::all) {}
   void run(int64_t, int slot) override {
     const exchange::VectorOf<float> source = fixture_.sources(slot), destination = fixture_.results(slot);
     const int64_t count = fixture_.count;
@@ -37,14 +43,15 @@ class BaselineGossip : public WeightedOperation {
           for (int64_t i = 0; i < count; ++i) sum[i] = std::fma(weight, x[i], sum[i]);
       }
     }
-    for (exchange::EdgeBytes* edge : local_edges_) edge->payload += fixture_.config.bytes;
-    for (exchange::EdgeBytes* edge : remote_edges_) edge->payload += fixture_.config.bytes, edge->wire += fixture_.config.bytes;
+  }
+  std::string check(int64_t round, int slot) override {
+    count_baseline_round(fixture_);
+    return WeightedOperation::check(round, slot);
   }
 
  private:
   const topology::MixingMatrix& weights_;
   NeighbourAlltoallv messages_;
-  std::vector<exchange::EdgeBytes*> local_edges_, remote_edges_;
 };
 
 /// A bare MPI_Neighbor_alltoallv between ranks, without packing: the baseline for the latency of an exchange.
@@ -63,10 +70,7 @@ class AlltoallvOperation : public Operation {
   void run(int64_t, int slot) override { calls_[static_cast<std::size_t>(slot)]->round(); }
   std::string check(int64_t round, int slot) override {
     const NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
-    for (const auto& [from, to] : call.outgoing()) {
-      exchange::EdgeBytes& bytes = fixture_.meter.ledger.on(from, to);
-      bytes.payload += fixture_.config.bytes, bytes.wire += fixture_.config.bytes;
-    }
+    count_baseline_round(fixture_);
     for (const auto& [from, to] : fixture_.topology.graph(0).edges()) {
       if (fixture_.placement.hosts(from) || !fixture_.placement.hosts(to)) continue;
       const std::string wrong = fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.count);
@@ -74,7 +78,7 @@ class AlltoallvOperation : public Operation {
     }
     return "";
   }
-  bool writes_every_vector() const override { return false; }
+  int64_t touched_bytes() const override { return 2 * fixture_.copied_bytes(); }
 
  private:
   CaseFixture& fixture_;

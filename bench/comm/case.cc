@@ -15,16 +15,23 @@
 namespace skewbench::bench_comm {
 namespace {
 
+constexpr Unit kBinarySizes[] = {{"B", 1}, {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}};
+/// A single letter is binary, as in nccl-tests.
+constexpr Unit kTypedSizes[] = {{"B", 1},        {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},   {"TB", 1e12},  {"PB", 1e15},
+                                {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}, {"K", 0x1p10}, {"M", 0x1p20}, {"G", 0x1p30}};
+
 int64_t parse_bytes(const std::string& text) {
-  const double typed = parse_quantity(text, "a vector's size", kSizes), bytes = std::round(typed);  // 4.1 * 1e9 is inexact
+  const bool is_plain_number = !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
+  const double typed = parse_quantity(is_plain_number ? text + "B" : text, "a vector's size", kTypedSizes);
+  const double bytes = std::round(typed);  // 4.1 * 1e9 is inexact
   REQUIRE(bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
           "a vector's size must be a positive multiple of 4 B, not {}", text);
   return static_cast<int64_t>(bytes);
 }
 
 /// Formats a size in the largest unit that divides it.
-std::string exact_size(int64_t bytes) {
-  const Unit* unit = std::end(kSizes) - 1;
+std::string exact_size(int64_t bytes, std::span<const Unit> units) {
+  const Unit* unit = &units.back();
   while (bytes % static_cast<int64_t>(unit->size) != 0) --unit;
   return fmt::format("{}{}", bytes / static_cast<int64_t>(unit->size), unit->name);
 }
@@ -50,7 +57,8 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
   const bool has_codec = split_argument(each.operation).has_argument;
   int64_t vectors = 1 + (has_codec ? 2 * each.workers : 0);  // the input sequence; a codec's reference
   if (each.memory == "device") return vectors;
-  vectors += (each.operation == "exchange" || each.operation == "all_reduce" ? 1 : 2) * placement.local();  // sources, results
+  const bool only_sends = each.operation == "exchange" || each.operation == kOverlap;
+  vectors += (only_sends || each.operation == "all_reduce" ? 1 : 2) * placement.local();  // sources, results
   std::set<int> remote_senders;
   for (const auto& [from, to] : graph.edges()) {
     if (!placement.hosts(to)) continue;
@@ -65,7 +73,12 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
 }  // namespace
 
 std::string Case::heading() const { return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, transport); }
-std::string Case::label() const { return fmt::format("{}/{}", operation, exact_size(bytes)); }
+std::string Case::name() const { return fmt::format("{}/{}/{}", heading(), operation, exact_size(bytes, kSizes)); }
+
+std::string Case::label() const {
+  const std::string decimal = exact_size(bytes, kSizes), binary = exact_size(bytes, kBinarySizes);
+  return fmt::format("{}/{}", operation, binary.size() <= decimal.size() ? binary : decimal);
+}
 
 topology::Topology Case::make_topology() const {
   const std::size_t at = topology.rfind('@');
@@ -87,7 +100,22 @@ Case parse_case(const std::string& name) {
       parts[0], parse_count(parts[1], 'n', name), parse_count(parts[2], 'r', name), parts[3], parts[4], parts[5], parse_bytes(parts[6])};
 }
 
+std::vector<int64_t> parse_sizes(const std::string& text) {
+  const NameWithArgument from = split_argument(text);
+  if (!from.has_argument) return {parse_bytes(text)};
+  const NameWithArgument to = split_argument(from.argument);
+  const int64_t least = parse_bytes(from.name), most = parse_bytes(to.name);
+  const int64_t factor = to.has_argument ? parse_integer(to.argument, "the factor of a range of sizes") : 2;
+  REQUIRE(least <= most && factor >= 2, "a range of sizes is MIN:MAX[:FACTOR], with MIN <= MAX and FACTOR >= 2, not {}", text);
+  std::vector<int64_t> sizes = {least};
+  while (sizes.back() <= most / factor) sizes.push_back(sizes.back() * factor);
+  return sizes;
+}
+
 std::vector<Case> cases_of(const Axes& axes) {
+  std::vector<int64_t> sizes;
+  for (const std::string& text : axes.sizes)
+    for (const int64_t bytes : parse_sizes(text)) sizes.push_back(bytes);
   std::vector<Case> cases;
   for (const int workers : axes.workers)
     for (const int ranks : axes.ranks)
@@ -95,9 +123,8 @@ std::vector<Case> cases_of(const Axes& axes) {
         for (const std::string& topology : axes.topologies)
           for (const std::string& transport : axes.transports)
             for (const std::string& operation : axes.operations)
-              for (const std::string& size : axes.sizes) {
-                const Case each{
-                    operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, transport, operation, parse_bytes(size)};
+              for (const int64_t size : sizes) {
+                const Case each{operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, transport, operation, size};
                 if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
               }
   // Keep the rows of one heading together.

@@ -22,8 +22,8 @@ struct Case {
   int64_t bytes = 1'000'000;         ///< size of a worker's vector
 
   std::string heading() const;  ///< the name without operation and size
-  std::string label() const;    ///< operation and size
-  std::string name() const { return heading() + "/" + label(); }
+  std::string label() const;    ///< operation and size for the table, in binary units unless decimal ones are shorter
+  std::string name() const;     ///< always in decimal units
   bool is_baseline() const { return transport == kBaseline; }
   int64_t count() const { return bytes / 4; }
   topology::Topology make_topology() const;
@@ -31,6 +31,10 @@ struct Case {
 
 /// Parses a case name. Throws if it is malformed.
 Case parse_case(const std::string& name);
+
+/// Parses a size, or a range MIN:MAX[:FACTOR] whose factor defaults to 2, into bytes. A plain number is bytes. KB, MB and GB are decimal.
+/// KiB, MiB, GiB, K, M and G are binary. Throws unless the sizes are positive multiples of 4 B.
+std::vector<int64_t> parse_sizes(const std::string& text);
 
 /// cases_of() returns every combination, with sizes innermost. all_reduce has no topology and appears once, under `complete`.
 struct Axes {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <set>
 
 #include "kernels/base/aligned.h"
 
@@ -38,6 +39,19 @@ std::vector<std::vector<float>> CaseFixture::inputs(int64_t round, int64_t lengt
   std::vector<std::vector<float>> all;
   for (int i = 0; i < config.workers; ++i) all.emplace_back(input(i, round), input(i, round) + length);
   return all;
+}
+
+int64_t CaseFixture::copied_bytes() {
+  int64_t vectors = 0;  // in a period
+  for (const topology::Graph& graph : topology.graphs) {
+    std::set<int> senders;
+    for (const auto& [from, to] : graph.edges()) {
+      if (placement.hosts(from) || !placement.hosts(to)) continue;
+      if (!exchange.transport().reads_in_place(placement.rank_of(from), config.bytes)) senders.insert(from);
+    }
+    vectors += std::ssize(senders);
+  }
+  return ceil_div(vectors * config.bytes, std::ssize(topology.graphs));
 }
 
 std::string CaseFixture::compare(const float* got, const float* want, int64_t period) const {

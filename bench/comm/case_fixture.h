@@ -29,7 +29,8 @@ class CaseFixture {
   StateTable state;
   exchange::Exchange exchange;
   const int slots;
-  const int64_t count;  ///< elements of a vector
+  const int64_t count;         ///< elements of a vector
+  double compute_seconds = 0;  ///< how long an exchange computes while its messages travel
 
   Memory memory() const { return exchange.memory(); }
   exchange::VectorOf<float> sources(int slot) { return vectors_in(sources_, slot); }
@@ -41,12 +42,16 @@ class CaseFixture {
   /// The period of the inputs over all lanes, at most the vector's length.
   int64_t period() const { return std::min<int64_t>(count, kPeriod * topology.lanes); }
 
-  /// Copies sources to results in all slots. No round that reads and writes every vector can be faster.
-  void copy_all() { memory().copy(results_.data(), sources_.data(), 4 * sources_.size()); }
+  int64_t local_bytes() const { return placement.local() * config.bytes; }  ///< one vector of each local worker
+  /// The bytes of other ranks' vectors that the transport copies to this rank in an average round. Those read in place do not count.
+  int64_t copied_bytes();
+
+  /// Copies the first `floats` of all slots' sources to their results.
+  void copy(int64_t floats) { memory().copy(results_.data(), sources_.data(), 4 * floats); }
   /// Copies with a one-input mix. Unlike memcpy, this avoids reading the destination even where caches are large.
-  void copy_all_past_caches() {
+  void copy_past_caches(int64_t floats) {
     const mix::Input<float> input{sources_.data(), 1, 1};
-    mix::mix<float>(memory(), {&input, 1}, sources_.size(), results_.data(), 1);
+    mix::mix<float>(memory(), {&input, 1}, floats, results_.data(), 1);
   }
 
   /// Compares `count` elements of `got`, in memory(), with the periodic `want`. Describes the first difference, if there is one.

@@ -1,7 +1,7 @@
 // build/bin/comm_bench times the communication rounds of decentralized learning. `make bench-comm` starts it on all cores.
 //
 //   mpirun -np R comm_bench                                        a summary of this machine
-//   mpirun -np R comm_bench --topologies ring,star --sizes 4B,1MB  every combination of the axes that are named
+//   mpirun -np R comm_bench --topologies ring,star --sizes 4:1M:4  every combination of the axes that are named
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region. An incorrect row shows no time and makes every
@@ -53,7 +53,7 @@ void add_options(CLI::App& app, CommandLine& line) {
   axis("--topologies", line.axes.topologies, "Topologies, as in `topology --list`; append\n@RULE for other mixing weights");
   axis("--workers", line.axes.workers, "Worker counts");
   axis("--ranks", line.axes.ranks, "Rank counts, up to the number started");
-  axis("--sizes", line.axes.sizes, "Vector sizes per worker; 1MB is 10^6 bytes");
+  axis("--sizes", line.axes.sizes, "Vector sizes per worker, or MIN:MAX[:FACTOR] as\nin 4:16M:4; 1MB is 10^6 bytes, 1M or 1MiB 2^20");
   CLI::Option* const transports = axis("--transports", line.axes.transports, "Transports, listed below");
   axis("--ways", line.axes.transports, "")->group("")->excludes(transports);  // the former name, hidden
   transports->remove_excludes(app.get_option("--ways"));                      // keeps it out of the help
@@ -101,7 +101,7 @@ void join_parameters(std::vector<std::string>& names) {
 
 /// The default sweep, a short survey of sizes, operations, topologies and rank counts.
 std::vector<Case> standard_cases(int ranks) {
-  std::vector<Axes> parts(6);
+  std::vector<Axes> parts(7);
   parts[0].sizes = parts[2].sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
   parts[1].operations = {"exchange", "push_sum"};
   for (const codec::Description& codec : codec::list_codecs())
@@ -110,6 +110,8 @@ std::vector<Case> standard_cases(int ranks) {
   parts[3].topologies = {"binary_tree"}, parts[3].operations = {"gossip", "relay_sum"};
   parts[4].topologies = {"exponential", "complete"};
   parts[5].operations = {"all_reduce"};
+  parts[6].transports = {"mpi"};
+  parts[6].operations = {"exchange", kOverlap};
   std::vector<Case> cases;
   for (Axes& part : parts) {
     part.ranks = {ranks};
@@ -132,19 +134,25 @@ double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes
   return least;
 }
 
+/// Collective. Fits the one-way times of messages from 4 B to 4 MiB between the first and the last rank.
+Fit fit_of_link(const exchange::Communicator& communicator) {
+  std::vector<Timing> timings;
+  for (const int64_t bytes : parse_sizes("4:4M:16")) {
+    const int rounds = bytes <= 1024 ? 30 : 1;  // enough to outlast the barrier
+    timings.push_back({static_cast<double>(bytes), seconds_one_way(communicator, bytes, rounds)});
+  }
+  return fit_line(timings);
+}
+
 /// Collective. Returns the attributes of the result file (results/comm_schema.md). Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
                           const std::string& argv) {
-  double latency = std::numeric_limits<double>::quiet_NaN(), bandwidth = latency;
-  if (communicator.size() > 1) {
-    constexpr int64_t kLong = 4'000'000;
-    latency = seconds_one_way(communicator, 4, 100);
-    bandwidth = static_cast<double>(kLong) / seconds_one_way(communicator, kLong, 1);
-  }
+  Fit link{Row::kNone, Row::kNone, Row::kNone};
+  if (communicator.size() > 1) link = fit_of_link(communicator);
   harness::Columns facts;
   if (communicator.rank() == 0)
     for (auto& [name, text] : harness::describe_environment(cores, argv)) facts.emplace_back(name, text);
-  facts.insert(facts.end(), {{"device", device}, {"latency_s", latency}, {"bandwidth_limit", bandwidth}});
+  facts.insert(facts.end(), {{"device", device}, {"latency_s", link.latency}, {"bandwidth_limit", link.bandwidth}});
   return facts;
 }
 
@@ -154,8 +162,8 @@ void print_heading(const harness::Columns& facts) {
   fmt::print("# {}, {} cores; {}\n# ranks on {}; vectors on: {}\n", text("cpu"), text("cores"),
              text("mpi").substr(0, text("mpi").find(',')), text("placement"), text("device"));
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
-    fmt::print("# one-way latency {:.2f} us (4 B), bandwidth {:.1f} GB/s\n", 1e6 * latency,
-               1e-9 * std::get<double>(known.at("bandwidth_limit")));
+    fmt::print("# ping-pong, fitted from 4 B to 4 MiB: latency {}, bandwidth {}\n", quantity_text(latency, kTimes),
+               quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
 }
 
 /// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
@@ -197,6 +205,9 @@ void run_row(Row& row, const exchange::Communicator& all, const std::vector<std:
   exchange::wait_until(are_all_done, [] { return std::vector<exchange::PendingMessage>(); });
 }
 
+/// Whether two cases differ only in their size.
+bool is_same_series(const Case& a, const Case& b) { return a.heading() == b.heading() && a.operation == b.operation; }
+
 /// Returns false on every rank if any row neither passed nor was skipped.
 bool run(CommandLine& line, const exchange::Communicator& communicator, const std::string& argv) {
   join_parameters(line.axes.operations);
@@ -222,11 +233,17 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
   if (communicator.rank() == 0) print_heading(facts);
   Table table;
   int is_wrong = 0;
-  for (Row& row : rows) {
+  auto series = rows.begin();  // the first row of the current one
+  for (auto next = rows.begin(); next != rows.end();) {
+    Row& row = *next++;
     if (row.verdict == "PASSED")
       run_row(row, communicator, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(), line.seconds);
     is_wrong |= row.verdict != "PASSED" && row.verdict != "SKIPPED";
     if (communicator.rank() != 0) continue;
+    if (next == rows.end() || !is_same_series(row.config, next->config)) {
+      row.fit = fit_of_series({series, next});
+      series = next;
+    }
     table.print(row);
     if (results) results->add(row.columns());
   }

@@ -24,8 +24,8 @@ Row row_of(const std::string& topology, const std::string& transport, const std:
 void expect_passed(const Row& row) {
   EXPECT_EQ(row.verdict, "PASSED") << row.config.name() << ": " << row.reason;
   EXPECT_GT(row.seconds.minimum, 0);
-  EXPECT_GT(row.payload_bytes, 0) << row.config.name();
-  EXPECT_EQ(row.wire_bytes > 0, all().size() > 1) << row.config.name();
+  EXPECT_GT(row.load.payload, 0) << row.config.name();
+  EXPECT_EQ(row.load.wire > 0, all().size() > 1) << row.config.name();
 }
 
 constexpr int64_t kBytes = 4 * 2500;  // more than two periods of the inputs
@@ -72,10 +72,90 @@ TEST(Operations, SupportPhasesAndLanes) {
 /// On a ring every worker sends its vector twice, and each rank the vectors of its first and last worker.
 TEST(Measure, CountsBytes) {
   const Row row = row_of("ring", "auto", "gossip", kBytes);
-  EXPECT_EQ(row.payload_bytes, 16 * 2 * kBytes);
+  EXPECT_EQ(row.load.payload, 16 * 2 * kBytes);
   const int ranks = all().size();
-  EXPECT_EQ(row.wire_bytes, ranks == 1 ? 0 : 2 * ranks * kBytes);
+  EXPECT_EQ(row.load.wire, ranks == 1 ? 0 : 2 * ranks * kBytes);
   EXPECT_NEAR(row.bandwidth * row.seconds.p50, 2 * kBytes, 1e-6);
+}
+
+TEST(Measure, AllTransportsCountTheSameBytes) {
+  std::vector<std::string> transports = exchange::transport_names(/*on_device=*/false);
+  transports.push_back(kBaseline);
+  for (const std::string& transport : transports) {
+    const Load load = row_of("star", transport, "exchange", kBytes).load;
+    EXPECT_EQ(load.payload, 2 * 15 * kBytes) << transport;
+    EXPECT_EQ(load.busiest_worker, 15 * kBytes) << transport;
+  }
+}
+
+TEST(Measure, PassingPointersHasNoBandwidthAndNoLimit) {
+  const Row in_place = row_of("ring", "shared", "exchange", kBytes);
+  EXPECT_TRUE(std::isnan(in_place.bandwidth) && std::isnan(in_place.limit_share));
+  for (const char* transport : {"mpi", kBaseline}) {
+    const Row copied = row_of("ring", transport, "exchange", kBytes);
+    EXPECT_EQ(copied.load.touched, 2 * copied.load.wire) << transport;
+    EXPECT_EQ(copied.bandwidth > 0, all().size() > 1) << transport;
+    EXPECT_EQ(copied.limit_share > 0, all().size() > 1) << transport;
+  }
+}
+
+TEST(Measure, EachOperationTouchesItsOwnBytes) {
+  EXPECT_EQ(row_of("ring", "auto", "gossip", kBytes).load.touched, 2 * 16 * kBytes);
+  EXPECT_EQ(row_of("complete", "auto", "all_reduce", kBytes).load.touched, (16 + all().size()) * kBytes);
+  // 2 of a chain's 30 messages go to its ends.
+  EXPECT_EQ(row_of("chain", "auto", "relay_sum", kBytes).load.touched, 2 * (16 + 28) * kBytes);
+  const Load sign = row_of("ring", "auto", "gossip:sign", kBytes).load;  // with error feedback
+  EXPECT_EQ(sign.touched, 16 * (5 * kBytes + sign.busiest_worker));      // the busiest worker sends its message twice
+}
+
+TEST(Measure, OverlapComputesDuringTheExchange) {
+  const Row row = row_of("ring", "mpi", kOverlap, kBytes);
+  expect_passed(row);
+  EXPECT_GE(row.seconds.minimum, row.compute);
+  EXPECT_TRUE(row.hidden_share >= 0 && row.hidden_share <= 1) << row.hidden_share;
+  EXPECT_TRUE(std::isnan(row.bandwidth));
+}
+
+TEST(Sizes, AreTakenAsOsuAndNcclTestsTakeThem) {
+  using Sizes = std::vector<int64_t>;
+  EXPECT_EQ(parse_sizes("4:32"), (Sizes{4, 8, 16, 32}));
+  EXPECT_EQ(parse_sizes("1K:1MB:32"), (Sizes{1024, 32768}));
+  EXPECT_EQ(parse_sizes("1MiB:1G:1024"), (Sizes{1 << 20, 1 << 30}));
+  for (const char* text : {"", "6", "8:4", "4:8:1", "4:", "4:8:2:2", "1Mb"}) EXPECT_THROW(parse_sizes(text), Error) << text;
+  const Case each = parse_case("ring/n16/r1/host/auto/gossip/1M");
+  EXPECT_EQ(each.label(), "gossip/1MiB");
+  EXPECT_EQ(each.name(), "ring/n16/r1/host/auto/gossip/1048576B");
+}
+
+/// Rows of a link with 10 us and 1 GB/s.
+std::vector<Row> series_of(const std::string& sizes) {
+  std::vector<Row> rows;
+  for (const int64_t bytes : parse_sizes(sizes)) {
+    Row& row = rows.emplace_back();
+    row.load.busiest_worker = bytes;
+    row.seconds.p50 = 1e-5 + 1e-9 * static_cast<double>(bytes);
+    row.bandwidth = static_cast<double>(bytes) / row.seconds.p50;
+  }
+  return rows;
+}
+
+TEST(Fit, IsNotDominatedByTheLargestSize) {
+  std::vector<Row> rows = series_of("4:16M:4");
+  EXPECT_NEAR(fit_of_series(rows)->latency, 1e-5, 5e-8);
+  EXPECT_NEAR(fit_of_series(rows)->bandwidth, 1e9, 5e6);
+  rows.back().seconds.p50 *= 2;  // plain least squares would halve the bandwidth
+  EXPECT_NEAR(fit_of_series(rows)->latency, 1e-5, 3e-7);
+  EXPECT_NEAR(fit_of_series(rows)->bandwidth, 1e9, 1.5e8);
+  EXPECT_NEAR(fit_of_series(rows)->worst_factor, 1.8, 0.1);
+}
+
+TEST(Fit, ReportsOnlyWhatTheSizesShow) {
+  EXPECT_TRUE(std::isnan(fit_of_series(series_of("4:64"))->bandwidth));
+  EXPECT_TRUE(std::isnan(fit_of_series(series_of("1M:16M"))->latency));
+  EXPECT_FALSE(fit_of_series(series_of("4:8")));
+  std::vector<Row> rows = series_of("4:1M");
+  rows.back().bandwidth = Row::kNone;
+  EXPECT_FALSE(fit_of_series(rows));
 }
 
 /// Applies `corrupt` to the last worker's result in round 5.
@@ -90,6 +170,7 @@ class Corrupted : public Operation {
     if (round == 5 && fixture_.placement.hosts(last)) corrupt_(fixture_.results(slot)(last));
   }
   std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
+  int64_t touched_bytes() const override { return inner_->touched_bytes(); }
 
  private:
   CaseFixture& fixture_;
@@ -123,6 +204,7 @@ TEST(Measure, StaleDataAreFound) {
       if (round != 6) inner_->run(round, slot);  // on all ranks
     }
     std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
+    int64_t touched_bytes() const override { return inner_->touched_bytes(); }
 
    private:
     std::unique_ptr<Operation> inner_;

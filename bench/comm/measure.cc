@@ -2,9 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
-#include <numeric>
 #include <optional>
-#include <span>
 
 #include "bench/comm/limits.h"
 #include "bench/harness/environment.h"
@@ -13,31 +11,43 @@ namespace skewbench::bench_comm {
 namespace {
 
 constexpr int kMinSamples = 7, kMaxSamples = 500, kExtraLimitSamples = 50;
+/// Reading can be faster than copying, so a round may beat its limit. By more than this factor, one of the two times is wrong.
+constexpr double kMostLimitShare = 2;
 
 template <class T>
 void reduce(std::vector<T>& values, MPI_Datatype type, MPI_Op operation, const exchange::Communicator& communicator) {
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, values.data(), static_cast<int>(values.size()), type, operation, communicator.handle()));
 }
 
-/// Bytes per round, over all ranks.
-struct Load {
-  int64_t payload = 0, wire = 0;
-  int64_t busiest_worker = 0;  ///< sent or received by the busiest worker
-  int64_t busiest_rank = 0;    ///< sent by the busiest rank
-};
-Load load_of(const CaseFixture& fixture, const exchange::Communicator& communicator, int64_t rounds) {
-  const auto workers = static_cast<std::size_t>(fixture.config.workers);
-  std::vector<int64_t> sums(2 * workers + static_cast<std::size_t>(communicator.size()));  // sent and received by workers, sent by ranks
-  for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) {
-    sums[static_cast<std::size_t>(edge.from)] += bytes.payload;
-    sums[workers + static_cast<std::size_t>(edge.to)] += bytes.payload;
-    sums[2 * workers + static_cast<std::size_t>(communicator.rank())] += bytes.wire;
+/// Collective. Takes each sample from the rank on which it took longest.
+harness::Spread of_slowest_rank(std::vector<double> samples, const exchange::Communicator& communicator) {
+  reduce(samples, MPI_DOUBLE, MPI_MAX, communicator);
+  return harness::summarise(std::move(samples));
+}
+
+/// Collective. Returns the bytes of an average round.
+Load load_of(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator, int64_t rounds) {
+  const exchange::ByteLedger& ledger = fixture.meter.ledger;
+  std::vector<int64_t> received(static_cast<std::size_t>(fixture.config.workers));
+  for (const auto& [edge, bytes] : ledger.edges()) received[static_cast<std::size_t>(edge.to)] += bytes.payload;
+  reduce(received, MPI_INT64_T, MPI_SUM, communicator);
+
+  int64_t payload = 0, wire = 0, busiest_worker = std::ranges::max(received);
+  for (int i = fixture.placement.first(); i < fixture.placement.last(); ++i) {
+    const exchange::EdgeBytes sent = ledger.sent_by(i);
+    payload += sent.payload;
+    wire += sent.wire;
+    busiest_worker = std::max(busiest_worker, sent.payload);
   }
-  reduce(sums, MPI_INT64_T, MPI_SUM, communicator);
-  const std::span of_workers = std::span(sums).first(2 * workers), of_ranks = std::span(sums).subspan(2 * workers);
-  return {std::accumulate(sums.begin(), sums.begin() + fixture.config.workers, int64_t{0}) / rounds,
-          std::accumulate(of_ranks.begin(), of_ranks.end(), int64_t{0}) / rounds, *std::ranges::max_element(of_workers) / rounds,
-          *std::ranges::max_element(of_ranks) / rounds};
+  const auto over_ranks = [&](int64_t value, MPI_Op how) {
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &value, 1, MPI_INT64_T, how, communicator.handle()));
+    return value;
+  };
+  return {.payload = over_ranks(payload, MPI_SUM) / rounds,
+          .wire = over_ranks(wire, MPI_SUM) / rounds,
+          .busiest_worker = over_ranks(busiest_worker, MPI_MAX) / rounds,
+          .busiest_rank = over_ranks(wire, MPI_MAX) / rounds,
+          .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
 /// Takes timing samples. A sample fills the inputs, synchronises the ranks, runs one round per slot and verifies the results.
@@ -85,13 +95,19 @@ class Sampler {
   std::string wrong_;
 };
 
-/// Measures a lower bound on the time of a round: copying every worker's vector, or sending the busiest rank's bytes to another host. It is
-/// timed after each sample, so that both see the same machine load and cache state.
+/// Measures the time for the bytes that a round must touch: a copy that reads and writes as many, or sending the busiest rank's bytes to
+/// another host. It is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
-  Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, int64_t sent, const exchange::Communicator& communicator,
+  Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, const Load& load, const exchange::Communicator& communicator,
         const std::vector<std::string>& hosts)
-      : fixture_(fixture), sampler_(sampler), communicator_(communicator), copies_vectors_(operation.writes_every_vector()) {
+      : fixture_(fixture), sampler_(sampler), communicator_(communicator), touches_bytes_(load.touched > 0) {
+    // A round may touch more bytes than the vectors have. The copy's time is then scaled up.
+    const int64_t wanted = fixture.slots * operation.touched_bytes() / (2 * 4);
+    floats_ = std::min(wanted, fixture.slots * fixture.local_bytes() / 4);
+    if (floats_ > 0) copies_per_round_ = static_cast<double>(wanted) / static_cast<double>(floats_ * fixture.slots);
+
+    const int64_t sent = load.busiest_rank;
     int other = 0;
     while (other < communicator.size() && hosts[static_cast<std::size_t>(other)] == hosts[0]) ++other;
     constexpr int64_t kLongest = 1 << 30;
@@ -101,10 +117,11 @@ class Limit {
   }
 
   void sample() {
-    if (copies_vectors_) sampler_.fill();
-    if (copies_vectors_) copies_.push_back(seconds_of([this] { fixture_.copy_all(), fixture_.memory().wait(); }) / fixture_.slots);
-    if (copies_vectors_)
-      sums_.push_back(seconds_of([this] { fixture_.copy_all_past_caches(), fixture_.memory().wait(); }) / fixture_.slots);
+    if (touches_bytes_) {
+      sampler_.fill();
+      copies_.push_back(seconds_of_copy(&CaseFixture::copy));
+      sums_.push_back(seconds_of_copy(&CaseFixture::copy_past_caches));
+    }
     if (link_) crossings_.push_back(seconds_of([this] { link_->round(); }) / 2 * messages_);
   }
 
@@ -113,10 +130,9 @@ class Limit {
     double median = Row::kNone, least = Row::kNone;
   };
   Seconds seconds() {
-    const auto of = [this](std::vector<double>& samples) -> Seconds {
-      reduce(samples, MPI_DOUBLE, MPI_MAX, communicator_);
+    const auto of = [this](const std::vector<double>& samples) -> Seconds {
       if (samples.empty()) return {};
-      const harness::Spread spread = harness::summarise(samples);
+      const harness::Spread spread = of_slowest_rank(samples, communicator_);
       return {spread.p50, spread.minimum};
     };
     const Seconds copy = of(copies_), past_caches = of(sums_), crossing = of(crossings_);
@@ -132,14 +148,73 @@ class Limit {
     action();
     return MPI_Wtime() - start;
   }
+  double seconds_of_copy(void (CaseFixture::*copy)(int64_t)) const {
+    return copies_per_round_ * seconds_of([&] {
+             if (floats_ > 0) (fixture_.*copy)(floats_);
+             fixture_.memory().wait();
+           });
+  }
+
   CaseFixture& fixture_;
   Sampler& sampler_;
   const exchange::Communicator& communicator_;
-  const bool copies_vectors_;
+  const bool touches_bytes_;  // on any rank
+  int64_t floats_ = 0;        // of one copy
+  double copies_per_round_ = 0;
   double messages_ = 1;
   std::optional<PingPong> link_;
   std::vector<double> copies_, sums_, crossings_;  // [sample]
 };
+
+/// Collective. Fills in the times of an exchange during a computation of the same length, and the share of it that is hidden, as OSU's
+/// benchmarks of non-blocking collectives do. Rounds with and without the computation take turns.
+void time_overlap(Row& row, CaseFixture& fixture, Sampler& sampler, int samples, const exchange::Communicator& communicator) {
+  std::vector<double> first, alone, together;  // [sample]
+  for (int k = 0; k < kMinSamples; ++k) first.push_back(sampler.sample());
+  row.compute = of_slowest_rank(first, communicator).p50;
+  for (int k = 0; k < std::max(kMinSamples, samples / 3); ++k) {  // a turn takes up to three times as long as an exchange
+    fixture.compute_seconds = 0;
+    alone.push_back(sampler.sample());
+    fixture.compute_seconds = row.compute;
+    together.push_back(sampler.sample());
+  }
+  row.seconds = of_slowest_rank(together, communicator);
+  const double exposed = row.seconds.p50 - row.compute;
+  row.hidden_share = std::max(0.0, 1 - exposed / of_slowest_rank(alone, communicator).p50);
+}
+
+/// Collective. Returns the limit divided by the `median` time of a round, or NaN if there is no limit.
+double share_of_limit(Limit& limit, double median) {
+  Limit::Seconds seconds = limit.seconds();
+  // The machine may have been busy during all samples of the limit so far.
+  for (int more = 0; more < kExtraLimitSamples && seconds.least > median; ++more) {
+    limit.sample();
+    seconds = limit.seconds();
+  }
+  return (seconds.median > median ? seconds.least : seconds.median) / median;
+}
+
+/// Collective. Fills in the times of a round and its phases, the bandwidth and the share of the limit.
+void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples, const exchange::Communicator& communicator) {
+  std::vector<double> seconds, phase_seconds[4];  // [sample]
+  for (int k = 0; k < samples; ++k) {
+    const exchange::PhaseSeconds then = fixture.meter.seconds, &now = fixture.meter.seconds;
+    seconds.push_back(sampler.sample());
+    phase_seconds[0].push_back(now.encode - then.encode);
+    phase_seconds[1].push_back(now.exchange + now.wait - then.exchange - then.wait);
+    phase_seconds[2].push_back(now.decode - then.decode);
+    phase_seconds[3].push_back(now.mix - then.mix);
+    limit.sample();
+  }
+  row.seconds = of_slowest_rank(seconds, communicator);
+  if (row.load.touched > 0) row.bandwidth = static_cast<double>(row.load.busiest_worker) / row.seconds.p50;
+  row.limit_share = share_of_limit(limit, row.seconds.p50);
+  double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
+  for (int k = 0; k < 4 && !row.config.is_baseline(); ++k) {
+    reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);
+    *phases[k] = harness::summarise(phase_seconds[k]).p50 / (fixture.slots * communicator.size());
+  }
+}
 
 }  // namespace
 
@@ -169,19 +244,13 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
   reduce(cost, MPI_DOUBLE, MPI_MAX, communicator);
   const int samples = static_cast<int>(std::clamp<double>(budget / cost[0], kMinSamples, kMaxSamples));
   while (sampler.rounds() % fixture->topology.period != 0) sampler.sample();  // the graphs of a period carry different loads
-  const Load load = load_of(*fixture, communicator, sampler.rounds());
-  row.payload_bytes = load.payload, row.wire_bytes = load.wire;
+  row.load = load_of(*fixture, *operation, communicator, sampler.rounds());
 
-  Limit limit(*fixture, sampler, *operation, load.busiest_rank, communicator, hosts);
-  std::vector<double> seconds, phase_seconds[4];  // [sample]
-  for (int k = 0; k < samples; ++k) {
-    const exchange::PhaseSeconds then = fixture->meter.seconds, &now = fixture->meter.seconds;
-    seconds.push_back(sampler.sample());
-    phase_seconds[0].push_back(now.encode - then.encode);
-    phase_seconds[1].push_back(now.exchange + now.wait - then.exchange - then.wait);
-    phase_seconds[2].push_back(now.decode - then.decode);
-    phase_seconds[3].push_back(now.mix - then.mix);
-    limit.sample();
+  if (each.operation == kOverlap) {
+    time_overlap(row, *fixture, sampler, samples, communicator);
+  } else {
+    Limit limit(*fixture, sampler, *operation, row.load, communicator, hosts);
+    time_rounds(row, *fixture, sampler, limit, samples, communicator);
   }
   try {
     exchange::agree(communicator, [&] { REQUIRE(sampler.wrong().empty(), "{}", sampler.wrong()); });
@@ -189,23 +258,9 @@ Row measure(const Case& each, const exchange::Communicator& communicator, const 
     row.verdict = "INCORRECT", row.reason = error.what();
     return row;
   }
-  reduce(seconds, MPI_DOUBLE, MPI_MAX, communicator);
-  row.seconds = harness::summarise(seconds);
-  row.bandwidth = static_cast<double>(load.busiest_worker) / row.seconds.p50;
-  Limit::Seconds least = limit.seconds();
-  // The machine may have been busy during all samples of the limit so far.
-  for (int more = 0; more < kExtraLimitSamples && least.least > row.seconds.p50; ++more) {
-    limit.sample();
-    least = limit.seconds();
-  }
-  row.limit_share = (least.median > row.seconds.p50 ? least.least : least.median) / row.seconds.p50;
-  double* const phases[] = {&row.encode, &row.exchange, &row.decode, &row.mix};
-  for (int k = 0; k < 4 && !each.is_baseline(); ++k) {
-    reduce(phase_seconds[k], MPI_DOUBLE, MPI_SUM, communicator);
-    *phases[k] = harness::summarise(phase_seconds[k]).p50 / (fixture->slots * communicator.size());
-  }
   if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
-  else if (!std::isnan(row.limit_share)) row.reason = harness::why_mistrusted(row.limit_share, row.limit_share);
+  if (row.limit_share > kMostLimitShare)
+    row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
   if (!row.reason.empty()) row.verdict = "MISTRUSTED";
   return row;
 }

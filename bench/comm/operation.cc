@@ -23,6 +23,15 @@ class RelaySumOperation : public PeriodicOperation {
   explicit RelaySumOperation(CaseFixture& fixture)
       : PeriodicOperation(fixture), relay_(fixture.exchange, fixture.count), reference_(fixture.topology) {}
   void run(int64_t, int slot) override { relay_.run(fixture_.sources(slot), fixture_.results(slot), nullptr); }
+  /// A message that its receiver passes on is written in one round and read in the next. A message to a leaf need not be stored.
+  int64_t touched_bytes() const override {
+    const topology::Topology& trees = fixture_.topology;
+    int64_t relayed = 0;
+    for (const topology::Graph& tree : trees.graphs)
+      for (const auto& [from, to] : tree.edges())
+        if (fixture_.placement.hosts(from) && tree.out(to).size() > 1) ++relayed;
+    return PeriodicOperation::touched_bytes() + 2 * relayed * fixture_.config.bytes / trees.lanes;
+  }
 
  protected:
   Vectors reference(int64_t, const Vectors& x) override {
@@ -82,7 +91,7 @@ class AllReduceOperation : public PeriodicOperation {
     const auto at = static_cast<std::size_t>(slot);
     sums_[at] = reduces_[at].combine(weights_, fixture_.sources(slot));
   }
-  bool writes_every_vector() const override { return false; }  // one result per rank
+  int64_t touched_bytes() const override { return fixture_.local_bytes() + fixture_.config.bytes; }  // one result per rank
 
  protected:
   Vectors reference(int64_t, const Vectors& x) override { return Vectors(x.size(), all_reduce::all_reduce_ref<float>(weights_, x)); }
@@ -105,7 +114,9 @@ class ExchangeOperation : public Operation {
     const exchange::VectorOf<float> source = fixture_.sources(slot);
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
       fixture_.exchange.post(channel, i, {source(i), fixture_.count});
-    fixture_.exchange.run(round, {channel});
+    fixture_.exchange.begin(round, {channel});
+    if (fixture_.compute_seconds > 0) compute(fixture_.compute_seconds);
+    fixture_.exchange.end();
     fixture_.exchange.release();
   }
   std::string check(int64_t round, int slot) override {
@@ -119,9 +130,20 @@ class ExchangeOperation : public Operation {
       }
     return "";
   }
-  bool writes_every_vector() const override { return false; }
+  int64_t touched_bytes() const override { return 2 * fixture_.copied_bytes(); }
 
  private:
+  /// Keeps the core busy, and drives the messages at intervals, as training does between layers. The polls come on top of `seconds`.
+  void compute(double seconds) {
+    constexpr int kPolls = 20;
+    for (int poll = 0; poll < kPolls; ++poll) {
+      const double end = MPI_Wtime() + seconds / kPolls;
+      while (MPI_Wtime() < end) {
+      }
+      fixture_.exchange.progress();
+    }
+  }
+
   CaseFixture& fixture_;
   std::vector<int> channels_;  // [slot]
 };
@@ -143,6 +165,12 @@ class CodecOperation : public PeriodicOperation {
   void run(int64_t round, int slot) override {
     compressed_.run(round, fixture_.sources(slot));
     compressed_.add({{fixture_.topology.mixing(round), fixture_.results(slot)}});
+  }
+  /// The source is read. The result, the message and the residual of error feedback are read and written.
+  int64_t touched_bytes() const override {
+    const int64_t messages = fixture_.placement.local() * 4 * codec_.words();
+    const int64_t residuals = kept_.empty() ? 0 : fixture_.local_bytes();
+    return fixture_.local_bytes() + 2 * (fixture_.local_bytes() + messages + residuals);
   }
 
  protected:
@@ -178,6 +206,7 @@ struct OperationEntry {
 };
 const OperationEntry kOperations[] = {
     {{"exchange", "Send each worker's vector to its neighbours"}, make<ExchangeOperation>, false, true},
+    {{kOverlap, "An exchange during a computation of the same length"}, make<ExchangeOperation>, false, true},
     {{"gossip", "Average with the neighbours; gossip:CODEC adds compression"}, make<GossipOperation>, true, false},
     {{"relay_sum", "Average delayed values on a tree"}, make<RelaySumOperation>, false, false},
     {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},

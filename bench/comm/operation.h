@@ -20,8 +20,8 @@ class Operation {
   virtual void run(int64_t round, int slot) = 0;
   /// Describes the first bitwise difference from the reference, or returns an empty string. Called for every round, in order.
   virtual std::string check(int64_t round, int slot) = 0;
-  /// Whether a round reads and writes one vector per worker. If so, copying them is a lower bound on its time.
-  virtual bool writes_every_vector() const { return true; }
+  /// The bytes that a round must read plus those that it must write on this rank, each counted once. 0 if it only passes pointers.
+  virtual int64_t touched_bytes() const = 0;
 };
 
 using Vectors = std::vector<std::vector<float>>;
@@ -38,6 +38,7 @@ class PeriodicOperation : public Operation {
     }
     return "";
   }
+  int64_t touched_bytes() const override { return 2 * fixture_.local_bytes(); }  // a source and a result per worker
 
  protected:
   virtual Vectors reference(int64_t round, const Vectors& x) = 0;  ///< all workers' results
@@ -59,6 +60,9 @@ class WeightedOperation : public PeriodicOperation {
   }
   const topology::Topology weighted_;
 };
+
+/// The operation that computes for CaseFixture::compute_seconds during an exchange.
+inline constexpr const char* kOverlap = "overlap";
 
 std::vector<Named> list_operations();
 

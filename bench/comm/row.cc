@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cmath>
 
 namespace skewbench::bench_comm {
@@ -9,9 +10,54 @@ namespace {
 
 constexpr std::size_t kIndent = 28;  // of the table
 
+/// Three digits at any speed, such as 11.9MB/s.
+std::string text_of_speed(double bytes_per_second) {
+  std::string text = quantity_text(bytes_per_second, kSpeeds);
+  std::erase(text, ' ');
+  return text;
+}
+
+/// The columns to the right of the times.
+std::string text_after_times(const Row& row) {
+  if (!std::isnan(row.hidden_share))
+    return fmt::format("  {:.0f}% of {} hidden", 100 * row.hidden_share, harness::text_of_seconds(row.compute));
+  const std::string bandwidth = std::isnan(row.bandwidth) ? "-" : text_of_speed(row.bandwidth);
+  const std::string limit = std::isnan(row.limit_share) ? "-" : fmt::format("{:.0f}%", 100 * row.limit_share);
+  std::string text = fmt::format("{:>9}{:>6}", bandwidth, limit);
+  const double percent = (row.encode + row.exchange + row.decode + row.mix) / 100;
+  if (percent > 0)
+    for (const double phase : {row.encode, row.exchange, row.decode, row.mix}) text += fmt::format("{:>4.0f}", phase / percent);
+  return text;
+}
+
+void print_fit(const Fit& fit) {
+  const std::string latency = std::isnan(fit.latency) ? "not resolved" : harness::text_of_seconds(fit.latency);
+  const std::string bandwidth = std::isnan(fit.bandwidth) ? "not resolved" : text_of_speed(fit.bandwidth);
+  fmt::print("# fit: latency {}, bandwidth {}; rows within a factor of {:.2f}\n", latency, bandwidth, fit.worst_factor);
+}
+
 }  // namespace
 
+std::optional<Fit> fit_of_series(std::span<const Row> series) {
+  std::vector<Timing> timings;
+  for (const Row& row : series) {
+    if (row.verdict != "PASSED") continue;
+    if (std::isnan(row.bandwidth)) return {};
+    timings.push_back({static_cast<double>(row.load.busiest_worker), row.seconds.p50});
+  }
+  if (timings.size() < 3) return {};
+  const auto [smallest, largest] = std::ranges::minmax(timings, {}, &Timing::bytes);
+  if (smallest.bytes == largest.bytes) return {};
+  const Fit line = fit_line(timings);
+  Fit fit = line;
+  constexpr double kLeastShare = 0.25;  // a term that explains less of every time cannot be told from noise
+  if (line.latency < kLeastShare * line.seconds(smallest.bytes)) fit.latency = Row::kNone;
+  if (largest.bytes / line.bandwidth < kLeastShare * line.seconds(largest.bytes)) fit.bandwidth = Row::kNone;
+  return fit;
+}
+
 harness::Columns Row::columns() const {
+  const Fit line = fit.value_or(Fit{kNone, kNone, kNone});
   const auto timed = [&](double value) { return verdict == "PASSED" ? value : kNone; };
   const harness::Spread& t = seconds;
   return {{"case", config.name()},
@@ -36,8 +82,16 @@ harness::Columns Row::columns() const {
           {"exchange_s", timed(exchange)},
           {"decode_s", timed(decode)},
           {"mix_s", timed(mix)},
-          {"payload_bytes", payload_bytes},
-          {"wire_bytes", wire_bytes},
+          {"compute_s", timed(compute)},
+          {"hidden_share", timed(hidden_share)},
+          {"fit_latency_s", line.latency},
+          {"fit_bandwidth", line.bandwidth},
+          {"fit_worst_factor", line.worst_factor},
+          {"payload_bytes", load.payload},
+          {"wire_bytes", load.wire},
+          {"busiest_worker_bytes", load.busiest_worker},
+          {"busiest_rank_bytes", load.busiest_rank},
+          {"touched_bytes", load.touched},
           {"oversubscribed", int64_t{is_oversubscribed}}};
 }
 
@@ -46,21 +100,17 @@ void Table::print(const Row& row) {
   if (row.config.heading() != heading_) {
     heading_ = row.config.heading();
     fmt::print("\n# {}{}\n", heading_, row.is_oversubscribed ? "   MORE RANKS THAN CORES: unreliable" : "");
-    fmt::print("#{:27}{:>7}{:>7}{:>7}{:>6}{:>6}  enc exch dec mix\n", "", "min", "p50", "p99", "GB/s", "limit");
+    fmt::print("#{:27}{:>7}{:>7}{:>7}{:>9}{:>6} enc exc dec mix\n", "", "min", "p50", "p99", "busbw", "limit");
   }
   const std::string what = row.config.label(), next_line = "\n" + std::string(kIndent, ' ');
   if (row.verdict != "PASSED") {
     fmt::print("{} {}\n{}", row.verdict, what, two_columns("", row.reason, kIndent));
   } else {
-    const double whole = (row.encode + row.exchange + row.decode + row.mix) / 100;
-    fmt::print("{} {:<20}{}{:>7}{:>7}{:>7}{:>6}{:>6}", row.verdict, what, what.size() > 20 ? next_line : " ",
+    fmt::print("{} {:<20}{}{:>7}{:>7}{:>7}{}\n", row.verdict, what, what.size() > 20 ? next_line : " ",
                text_of_seconds(row.seconds.minimum), text_of_seconds(row.seconds.p50), text_of_seconds(row.seconds.p99),
-               harness::three_digits(1e-9 * row.bandwidth),
-               std::isnan(row.limit_share) ? "" : fmt::format("{:.0f}%", 100 * row.limit_share));
-    if (whole > 0)
-      fmt::print("{:>5.0f}{:>5.0f}{:>4.0f}{:>4.0f}", row.encode / whole, row.exchange / whole, row.decode / whole, row.mix / whole);
-    fmt::print("\n");
+               text_after_times(row));
   }
+  if (row.fit) print_fit(*row.fit);
   std::fflush(stdout);
 }
 

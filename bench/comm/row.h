@@ -2,30 +2,47 @@
 #pragma once
 
 #include <limits>
+#include <optional>
+#include <span>
 #include <string>
 
 #include "bench/comm/case.h"
+#include "bench/comm/fit.h"
 #include "bench/harness/results.h"
 #include "bench/harness/spread.h"
 
 namespace skewbench::bench_comm {
+
+/// Bytes of a round.
+struct Load {
+  int64_t payload = 0, wire = 0;  ///< summed over workers
+  int64_t busiest_worker = 0;     ///< the most payload that a worker sends or receives
+  int64_t busiest_rank = 0;       ///< the most wire bytes that a rank sends
+  int64_t touched = 0;            ///< Operation::touched_bytes(), summed over ranks
+};
 
 struct Row {
   static constexpr double kNone = std::numeric_limits<double>::quiet_NaN();
   Case config;
   std::string verdict = "PASSED", reason{};  ///< PASSED, INCORRECT, MISTRUSTED, FAILED, SKIPPED; only the first has times
   harness::Spread seconds{};                 ///< time per round on the slowest rank
-  double bandwidth = kNone;                  ///< at the busiest worker's links, bytes per second (output.md)
-  double limit_share = kNone;                ///< the machine's lower bound divided by the median
+  double bandwidth = kNone;                  ///< at the busiest worker's links, bytes per second; none if only pointers are passed
+  double limit_share = kNone;                ///< the time for the bytes that a round must touch, divided by the median
   /// Seconds per round, averaged over ranks. The baseline does not report them.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;
-  int64_t payload_bytes = 0, wire_bytes = 0;  ///< per round, summed over workers
-  bool is_oversubscribed = false;             ///< more ranks than cores, so times are unreliable
+  double compute = kNone, hidden_share = kNone;  ///< of `overlap`: seconds of computation, and the share of the exchange behind it
+  std::optional<Fit> fit{};                      ///< in the last row of a series of sizes
+  Load load{};
+  bool is_oversubscribed = false;  ///< more ranks than cores, so times are unreliable
 
   harness::Columns columns() const;
 };
 
-/// Prints rows in 80 columns, grouped under headings. Heading and row label, joined by "/", form the case name.
+/// Fits the median times of the rows that passed to the busiest worker's bytes. Returns nothing for fewer than three such rows, or if one
+/// has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
+std::optional<Fit> fit_of_series(std::span<const Row> series);
+
+/// Prints rows in 80 columns, grouped under headings. Heading and row label, joined by "/", rerun the case.
 class Table {
  public:
   void print(const Row& row);

@@ -188,8 +188,8 @@ void print_measured(const std::string& path) {
     const int workers = static_cast<int>(worker_counts.at(k));
     if (verdict[k] != "PASSED" || memory.at(k) != "host" || workers < 2 || workers > 16) continue;
     // The model does not cover codecs, the baseline, or a bare exchange, which moves no bytes within a rank.
-    if (operation.find(':') != std::string::npos || operation == "exchange" || name.at(k).find("/host/baseline/") != std::string::npos)
-      continue;
+    if (operation == "exchange" || operation == "overlap") continue;
+    if (operation.find(':') != std::string::npos || name.at(k).find("/host/baseline/") != std::string::npos) continue;
     const auto sent = operation == "all_reduce" ? std::vector{ring_all_reduce(workers, bytes.at(k))}
                                                 : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
     const double predicted = slowest_rank(sent, workers, static_cast<int>(ranks.at(k)), links);

@@ -59,6 +59,19 @@ class BenchCommTest(FolderTest):
         row = next(line for line in output.splitlines() if line.startswith("PASSED"))
         self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
 
+    def test_a_range_of_sizes_is_fitted_unless_only_pointers_are_passed(self):
+        codes, output, errors = self.run_on(2, "--workers", "2", "--sizes", "4:1M:64", "--transports", "mpi,shared", "--operations",
+                                            "exchange,overlap", "--out", "rows", *SHORT)
+        self.assertEqual(codes, [0, 0], output + errors)
+        self.assertLessEqual(max(map(len, output.splitlines())), 80, output)
+        _, *rows = map(json.loads, (self.folder / "rows.jsonl").read_text().splitlines())
+        self.assertEqual([row["bytes"] for row in rows], 4 * [4, 256, 16384, 2**20])
+        self.assertEqual([row["case"] for row in rows if "fit_worst_factor" in row], ["ring/n2/r2/host/mpi/exchange/1048576B"])
+        self.assertEqual(output.count("# fit: latency"), 1)
+        self.assertEqual(["hidden_share" in row for row in rows], 2 * (4 * [False] + 4 * [True]))
+        self.assertRegex(output, r"PASSED overlap/1MiB .* \d+% of \S+ hidden")
+        self.assertRegex(output.partition("/shared")[2], r"PASSED exchange/1MiB( +\S+){3} +- +- ")
+
     def test_known_limits_are_skipped(self):
         for transport, size, reason in (("baseline", "2.2GB", "below 2 GiB"), ("baseline", "4.1GB", "below 2 GiB"),
                                         ("auto", "100TB", "memory")):
@@ -74,6 +87,7 @@ class BenchCommTest(FolderTest):
         self.rejected("needs a tree", "--operations", "relay_sum")
         self.rejected("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
         self.rejected("multiple of 4 B, not 6B", "--sizes", "6B")
+        self.rejected("MIN <= MAX and FACTOR >= 2, not 1M:4", "--sizes", "1M:4")
         self.rejected("transport nccl needs vectors on a CUDA device", "--transports", "nccl")
         self.rejected("did you mean 'neighbours'", "--transports", "neighbour")
         self.rejected("device", "--memory", "device")
