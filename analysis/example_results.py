@@ -87,7 +87,7 @@ def write_example(folder, options=None, *, accuracy, average=None, verdict="PASS
         "model": {"parameters": "79510", "vector_length": "79600", "flops_per_sample": "47700000", "lowest_loss": lowest_loss},
     }
     attributes = {
-        "schema": 2, "suite": "skewbench", "kind": "train", "case": case, "status": "complete" if done else "running",
+        "schema": 3, "suite": "skewbench", "kind": "train", "case": case, "status": "complete" if done else "running",
         "verdict": verdict if done else "NOT_VERIFIED", "reason": "", "started_utc": started,
         "ended_utc": "2024-05-01T10:01:00Z" if done else "", "host": socket.gethostname(), "pid_space": case_state.pid_space(),
         "pid": os.getpid() if pid is None else pid,

@@ -16,7 +16,7 @@ import numpy as np
 from analysis import sweep_file
 from analysis.case_state import writer_may_live
 
-SCHEMA = 2  # the latest; schema 1 has fixed-length strings, which h5py reads as bytes
+SCHEMA = 3  # the latest; results/schema.md says how the earlier ones differ
 READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths
 UNFINISHED_NAME = re.compile(r"\.(running|interrupted-\d+)\.(txt|h5)$")  # older drivers wrote .h5
 # The per-evaluation datasets: element type and second axis ("" for none).

@@ -119,7 +119,7 @@ class ResultsFileTest(FolderTest):
                 change(file)
             return self.rejected(path)
 
-        self.assertIn("schema 3", changed(lambda file: file.attrs.modify("schema", np.int64(3))))
+        self.assertIn("schema 4", changed(lambda file: file.attrs.modify("schema", np.int64(4))))
         self.assertIn("'kernels'", changed(lambda file: file.attrs.modify("kind", "kernels")))
         self.assertIn("'accuracy'", changed(lambda file: file.__delitem__("accuracy")))
         self.assertIn("'model'", changed(lambda file: file.__delitem__("model")))

@@ -85,7 +85,7 @@ class Driver:
         return dict(sorted((cases | CASES).items(), key=lambda case: case[0].lower()))
 
     def train(self, problem, options):
-        """Returns the models after each step, [STEPS, n, d], and the edges as rows of phase, lane, from and to."""
+        """Returns the models after each step, [STEPS, n, d], and the edges as rows of phase, lane, from and to (none for complete)."""
         with tempfile.TemporaryDirectory() as folder:
             with h5py.File(f"{folder}/problem.h5", "w") as file:
                 file.update({name: np.array(values, float) for name, values in problem.items()})
@@ -102,7 +102,7 @@ def mixing_matrices(driver, n, graph):
                             {"algorithm": "d_psgd", "topology": topology, "weights": weights, "lr": 1, "momentum": 0, "weight-decay": 0})
     if edges[:, 1].any():
         raise RuntimeError(f"{topology} splits a model over several graphs; choose another topology in CASES")
-    return (x[:edges[:, 0].max() + 1].round(14) + 0.0).tolist()
+    return (x[:edges[:, 0].max(initial=0) + 1].round(14) + 0.0).tolist()
 
 
 def run_case(driver, problem, case):

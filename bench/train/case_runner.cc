@@ -55,7 +55,7 @@ TextPairs describe_topology(const topology::Topology& topology) {
   }
   for (const topology::Graph& graph : topology.graphs) degree = std::max(degree, graph.max_degree());
   std::string gap = "no weights", smallest = gap;
-  if (!topology.weights.empty()) {
+  if (topology.has_weights()) {
     const topology::Spectrum spectrum = topology::spectrum(topology);
     gap = resolved(spectrum.gap());
     smallest = spectrum.is_symmetric ? resolved(spectrum.smallest) : "none";
@@ -68,6 +68,16 @@ TextPairs describe_topology(const topology::Topology& topology) {
           {"max_degree", format(degree)},
           {"spectral_gap", gap},
           {"smallest_eigenvalue", smallest}};
+}
+
+/// Returns rows of phase, lane, from and to. The name `complete` says everything about that graph, so it gets none.
+std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology) {
+  std::vector<std::array<int32_t, 4>> rows;
+  if (topology.name == "complete") return rows;
+  for (int phase = 0; phase < topology.period; ++phase)
+    for (int lane = 0; lane < topology.lanes; ++lane)
+      for (const topology::Edge& edge : topology.graph(phase, lane).edges()) rows.push_back({phase, lane, edge.from, edge.to});
+  return rows;
 }
 
 /// Lists the operations for which `--kernels vendor` fell back to hand-written kernels, with the reasons. May be empty.
@@ -285,11 +295,7 @@ class TypedCaseRunner : public CaseRunner {
                          {"vector_length", format(task.layout().size())},
                          {"flops_per_sample", format(task.flops_per_sample())}};
     if (!std::isnan(task.lowest_loss())) description.model.emplace_back("lowest_loss", format(task.lowest_loss()));
-    const topology::Topology& topology = settings_.topology;
-    for (int phase = 0; phase < topology.period; ++phase)
-      for (int lane = 0; lane < topology.lanes; ++lane)
-        for (const topology::Edge& edge : topology.graph(phase, lane).edges())
-          description.edges.push_back({phase, lane, edge.from, edge.to});
+    description.edges = edges_to_store(settings_.topology);
     if (ctx_.task().has_classes() || data_.dataset.classes > 1)
       description.class_histogram = partitions::class_histogram(data_.partition, data_.dataset.train.labels, data_.dataset.classes);
     for (const auto& share : data_.partition) description.samples.push_back(std::ssize(share));
@@ -394,7 +400,7 @@ class TypedCaseRunner : public CaseRunner {
           local.insert(local.end(), x.begin() + tensor.offset, x.begin() + tensor.offset + tensor.length);
     }
     const auto bytes = std::as_bytes(std::span(local));
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
+    exchange::Meter uncounted;
     const auto all = exchange::all_gather_bytes(communicator_, placement_, uncounted, {bytes.begin(), bytes.end()},
                                                 ctx_.task().layout().parameters() * static_cast<int64_t>(sizeof(double)));
     write([&](ResultFile& file) { file.append_trajectory({reinterpret_cast<const double*>(all.data()), all.size() / sizeof(double)}); });

@@ -290,7 +290,7 @@ class Context {
   auto collect(Function of) {
     std::vector<decltype(of(0))> local;
     for_each_worker([&](int i) { local.push_back(of(i)); });
-    exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
+    exchange::Meter uncounted;
     return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
   }
   const std::vector<Recorded>& recorded() const { return recorded_; }

@@ -53,7 +53,7 @@ class Evaluator {
   std::vector<int64_t> subset_;  // indices into the test set
   AlignedVector<std::byte> subset_samples_;
   std::vector<int32_t> subset_labels_;
-  exchange::Meter uncounted_{{}, {}, /*counts_bytes=*/false};
+  exchange::Meter uncounted_;
   all_reduce::AllReduce<T> mean_;
 };
 

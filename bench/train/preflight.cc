@@ -72,11 +72,13 @@ int64_t require_space(const std::string& out, int64_t state, const Communicator&
   return free;
 }
 
-/// Times rounds on the case's graph for about a second, using a separate exchange.
+/// Times rounds on the case's graph for about a second, using a separate exchange. A ring stands in for a complete graph whose edges the
+/// algorithm does not use.
 std::string time_rounds(const Settings& settings, const exchange::Exchange& training, int64_t message_bytes) {
   const Communicator& communicator = training.communicator();
   const exchange::Placement& placement = training.placement();
-  const topology::Topology& topology = settings.topology;
+  const topology::Topology ring = topology::make_topology("ring", settings.workers);
+  const topology::Topology& topology = settings.topology.graph(0).is_listed() ? settings.topology : ring;
   const Memory memory = training.memory();
   exchange::Meter meter;
   StateTable state(placement.first(), placement.last(), memory);

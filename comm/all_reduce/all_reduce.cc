@@ -24,20 +24,22 @@ int64_t AllReduce<T>::slice_begin(int worker) const {
   return std::min(worker * share, count_);
 }
 
+/// A worker sends every other worker that one's slice of its vector, and its own slice of the result.
 template <class T>
-void AllReduce<T>::count_bytes() {
-  if (!meter_.counts_bytes) return;
-  const int64_t size = sizeof(T);
-  const auto length = [&](int first, int last) { return slice_begin(last) - slice_begin(first); };
-  for (int from = placement_.first(); from < placement_.last(); ++from) {
-    for (int to = 0; to < placement_.workers(); ++to)
-      if (to != from) meter_.ledger.on(from, to).payload += (length(to, to + 1) + length(from, from + 1)) * size;
-    for (int rank = 0; rank < placement_.ranks(); ++rank) {
-      const int lowest = placement_.first_of(rank);
-      const int64_t elements = length(lowest, placement_.first_of(rank + 1)) + length(from, from + 1);
-      if (rank != placement_.rank()) meter_.ledger.on(from, lowest).wire += elements * size;
-    }
+void AllReduce<T>::count_payload() {
+  const int64_t others = placement_.workers() - 1;
+  for (int i = placement_.first(); i < placement_.last(); ++i) {
+    const int64_t own = slice_begin(i + 1) - slice_begin(i);
+    meter_.ledger.to_all(i).payload += (count_ - own + others * own) * static_cast<int64_t>(sizeof(T));
   }
+}
+
+/// Counts the wire bytes of `sends`, starts them, and waits for `receives`.
+template <class T>
+void AllReduce<T>::transfer(const std::vector<exchange::Message>& sends, std::vector<exchange::Message>& receives) {
+  for (const exchange::Message& message : sends) meter_.ledger.to_all(message.edge.from).wire += message.bytes;
+  transport_.begin(sends, receives);
+  transport_.await();
 }
 
 /// Sends each rank its slice of every local vector, without packing, and receives this rank's slice of every remote vector.
@@ -59,8 +61,7 @@ void AllReduce<T>::scatter(const exchange::VectorOf<const T>& source) {
   T* arrival = buffer_.at_least(to_receive);
   for (exchange::Message& message : received_)
     if (!transport_.reads_in_place(message.rank, message.bytes)) message.data = std::exchange(arrival, arrival + own);
-  transport_.begin(sends, received_);
-  transport_.await();
+  transfer(sends, received_);
 }
 
 /// Sends this rank's slice of the result to all other ranks and receives theirs.
@@ -80,8 +81,7 @@ void AllReduce<T>::gather() {
     if (mine.bytes > 0) sends.push_back(mine);
     if (theirs.bytes > 0) receives.push_back(theirs);
   }
-  transport_.begin(sends, receives);
-  transport_.await();
+  transfer(sends, receives);
   transport_.await_release();
 }
 
@@ -104,7 +104,7 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
   if (placement_.ranks() > 1) transport_.await_release();  // the sources may change after this
 
   if (placement_.ranks() > 1) gather();
-  count_bytes();
+  count_payload();
   const auto n = static_cast<double>(placement_.workers());
   meter_.clock.run_ring_rounds(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);
   return result_.data();

@@ -28,7 +28,8 @@ class AllReduce {
 
  private:
   int64_t slice_begin(int worker) const;
-  void count_bytes();
+  void count_payload();
+  void transfer(const std::vector<exchange::Message>& sends, std::vector<exchange::Message>& receives);
   void scatter(const exchange::VectorOf<const T>& source);
   void gather();
 

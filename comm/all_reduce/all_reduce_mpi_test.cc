@@ -58,17 +58,19 @@ TEST(AllReduce, AWorkerSendsTwiceItsVectorLessItsOwnSlices) {
   EXPECT_EQ(wire, 4 * (placement.local() * (count - own) + (placement.ranks() - 1) * own));
 }
 
-/// With 10,000 workers, counting an evaluation's bytes would take 10^8 ledger entries, several gigabytes.
-TEST(AllReduce, UncountedTrafficLeavesTheLedgerEmpty) {
+TEST(AllReduce, TheLedgerHasOneEntryPerWorker) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
-  const exchange::Placement placement(8, communicator.size(), communicator.rank());
-  exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
+  const int n = 100;
+  const exchange::Placement placement(n, communicator.size(), communicator.rank());
+  exchange::Meter meter;
   const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
-  const float x = 1;
-  EXPECT_EQ(*AllReduce<float>(*transport, placement, uncounted, 1).combine(std::vector<double>(8, 0.125), [&](int) { return &x; }), 1);
-  EXPECT_EQ(exchange::all_gather(communicator, placement, uncounted, std::vector<int>(static_cast<std::size_t>(placement.local()))).size(),
-            8u);
-  EXPECT_TRUE(uncounted.ledger.edges().empty());
+  const std::vector<float> x(20, 1.0f);  // slices of 16, 4 and no elements
+  AllReduce<float>(*transport, placement, meter, 20).combine(std::vector<double>(n, 1.0), [&](int) { return x.data(); });
+  exchange::all_gather(communicator, placement, meter, std::vector<int64_t>(static_cast<std::size_t>(placement.local())));
+  EXPECT_EQ(std::ssize(meter.ledger.edges()), placement.local());
+  const int elements[] = {4 + 99 * 16, 16 + 99 * 4, 20};  // of workers 0, 1 and all others
+  for (int i = placement.first(); i < placement.last(); ++i)
+    EXPECT_EQ(meter.ledger.sent_by(i).payload, 4 * elements[std::min(i, 2)] + 99 * 8) << "worker " << i;
 }
 
 }  // namespace

@@ -19,11 +19,10 @@ std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const 
   std::vector<std::byte> all(static_cast<std::size_t>(placement.workers()) * static_cast<std::size_t>(record_bytes));
   MPI_CALL(MPI_Allgatherv(local.data(), counts[static_cast<std::size_t>(placement.rank())], MPI_BYTE, all.data(), counts.data(),
                           displacements.data(), MPI_BYTE, communicator.handle()));
-  for (int from = placement.first(); from < placement.last() && meter.counts_bytes; ++from) {
-    for (int to = 0; to < placement.workers(); ++to)
-      if (to != from) meter.ledger.on(from, to).payload += record_bytes;
-    for (int rank = 0; rank < placement.ranks(); ++rank)
-      if (rank != placement.rank()) meter.ledger.on(from, placement.first_of(rank)).wire += record_bytes;
+  for (int from = placement.first(); from < placement.last(); ++from) {
+    EdgeBytes& sent = meter.ledger.to_all(from);
+    sent.payload += (placement.workers() - 1) * record_bytes;
+    sent.wire += (placement.ranks() - 1) * record_bytes;
   }
   meter.clock.run_ring_rounds(communicator, placement.workers() - 1, static_cast<double>(record_bytes));
   return all;

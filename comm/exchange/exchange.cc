@@ -41,7 +41,10 @@ Exchange::Exchange(std::unique_ptr<Transport> transport, const Placement& placem
       placement_(placement), topology_(topology), phases_(static_cast<std::size_t>(topology.period)), meter_(meter), state_(state),
       rounds_(state.declare_global("exchange.rounds", ScalarType::i64, 1, Location::host)) {
   uint64_t hash = 0;
-  for (const topology::Graph& graph : topology.graphs) hash = hash * 31 + fingerprint(std::as_bytes(std::span(graph.edges())));
+  for (const topology::Graph& graph : topology.graphs) {
+    hash = hash * 31 + static_cast<uint64_t>(graph.edge_count());
+    if (!graph.is_complete()) hash += fingerprint(std::as_bytes(std::span(graph.edges())));
+  }
   REQUIRE(is_same_on_all_ranks(communicator(), hash), "the ranks disagree about the edges of topology {}", topology.name);
 }
 
@@ -50,6 +53,7 @@ int Exchange::open(Channel channel) {
           topology_.lanes);
   REQUIRE(channel.bound > 0 && channel.element_bytes > 0, "channel {} cannot carry {} elements of {} bytes", channel.name, channel.bound,
           channel.element_bytes);
+  topology_.graph(0, channel.lane).edges();  // lists a complete graph, so that one that is too large fails during set-up
   ChannelState opened;
   opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
   opened.spec = std::move(channel);

@@ -22,6 +22,8 @@ struct EdgeBytes {
 class ByteLedger {
  public:
   EdgeBytes& on(int from, int to) { return edges_[{from, to}]; }
+  /// What a worker sends in all-reduces and all-gathers. It stands on the edge from the worker to itself, instead of on n - 1 edges.
+  EdgeBytes& to_all(int from) { return on(from, from); }
   const std::map<topology::Edge, EdgeBytes>& edges() const { return edges_; }
 
   /// Sum over the edges that leave `worker`.
@@ -65,8 +67,7 @@ struct PhaseSeconds {
 struct Meter {
   ByteLedger ledger;
   PhaseSeconds seconds;
-  bool counts_bytes = true;  ///< false for traffic outside the algorithm, such as evaluation, which would add n^2 ledger entries
-  VirtualClock clock{};      ///< not started for such traffic
+  VirtualClock clock{};  ///< not started for traffic outside the algorithm, such as evaluation
 };
 
 }  // namespace skewbench::exchange

@@ -30,7 +30,7 @@ struct World : TestWorld {
   std::vector<double> times() {
     std::vector<double> local;
     for (int i = placement.first(); i < placement.last(); ++i) local.push_back(meter.clock.now(i));
-    Meter uncounted{{}, {}, /*counts_bytes=*/false};
+    Meter uncounted;
     return all_gather(*test_communicator(), placement, uncounted, local);
   }
   Speeds speeds = example_speeds();

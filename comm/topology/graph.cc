@@ -10,6 +10,8 @@ namespace {
 
 constexpr int64_t kMaxEdgeVisits = 300'000'000;  // edge visits allowed for finding the diameter: about a second
 
+int64_t pairs_of(int workers) { return int64_t{workers} * (workers - 1); }
+
 /// The result of a breadth-first search.
 struct Reach {
   int workers = 0;    ///< workers reached, including the start
@@ -18,7 +20,7 @@ struct Reach {
   int64_t steps = 0;  ///< edges visited
 };
 
-/// Searches from `start`, along or against the edges. Stops once all workers are found, so the diameter of a complete graph costs O(n^2)
+/// Searches from `start`, along or against the edges. Stops once all workers are found, so the diameter of a dense graph costs O(n^2)
 /// instead of O(n^3).
 Reach reach(const Graph& graph, int start, bool against_edges) {
   std::vector<int> hops(static_cast<size_t>(graph.workers()), -1);
@@ -40,58 +42,89 @@ Reach reach(const Graph& graph, int start, bool against_edges) {
 
 }  // namespace
 
-Graph::Graph(int workers, std::vector<Edge> edges) : workers_(workers), edges_(std::move(edges)) {
+Graph::Lists::Lists(int workers, std::vector<Edge> unsorted) : edges(std::move(unsorted)) {
   REQUIRE(workers >= 1, "a graph needs at least one worker, not {}", workers);
-  for (const auto [from, to] : edges_) {
+  for (const auto [from, to] : edges) {
     REQUIRE(from >= 0 && from < workers && to >= 0 && to < workers, "edge {} -> {} leaves the workers 0..{}", from, to, workers - 1);
     REQUIRE(from != to, "edge {} -> {} is a self loop", from, to);
   }
-  std::sort(edges_.begin(), edges_.end());
-  const auto twice = std::adjacent_find(edges_.begin(), edges_.end());
-  if (twice != edges_.end()) fail("edge {} -> {} appears twice", twice->from, twice->to);
+  std::sort(edges.begin(), edges.end());
+  const auto twice = std::adjacent_find(edges.begin(), edges.end());
+  if (twice != edges.end()) fail("edge {} -> {} appears twice", twice->from, twice->to);
 
-  first_receiver_.assign(static_cast<size_t>(workers) + 1, 0);
-  first_sender_ = first_receiver_;
-  for (const auto [from, to] : edges_) {
-    ++first_receiver_[from + 1];
-    ++first_sender_[to + 1];
+  first_receiver.assign(static_cast<size_t>(workers) + 1, 0);
+  first_sender = first_receiver;
+  for (const auto [from, to] : edges) {
+    ++first_receiver[from + 1];
+    ++first_sender[to + 1];
   }
   for (int worker = 0; worker < workers; ++worker) {
-    first_receiver_[worker + 1] += first_receiver_[worker];
-    first_sender_[worker + 1] += first_sender_[worker];
+    first_receiver[worker + 1] += first_receiver[worker];
+    first_sender[worker + 1] += first_sender[worker];
   }
-  receivers_.reserve(edges_.size());
-  senders_.resize(edges_.size());
-  std::vector<int> next_sender = first_sender_;
-  for (const auto [from, to] : edges_) {  // sorted, so both lists come out ascending
-    receivers_.push_back(to);
-    senders_[next_sender[to]++] = from;
+  receivers.reserve(edges.size());
+  senders.resize(edges.size());
+  std::vector<int> next_sender = first_sender;
+  for (const auto [from, to] : edges) {  // sorted, so both lists come out ascending
+    receivers.push_back(to);
+    senders[next_sender[to]++] = from;
   }
 }
 
+Graph::Graph(int workers, std::vector<Edge> edges) : workers_(workers), lists_(Lists(workers, std::move(edges))) {}
+
+Graph Graph::complete(int workers) {
+  Graph graph(workers, {});
+  graph.lists_.reset();
+  return graph;
+}
+
+const Graph::Lists& Graph::lists() const {
+  if (lists_) return *lists_;
+  REQUIRE(edge_count() <= kMostEdges, "a complete graph of {} workers has {} edges, more than {}; only an all-reduce can do without them",
+          workers_, edge_count(), kMostEdges);
+  std::vector<Edge> all;
+  all.reserve(static_cast<size_t>(edge_count()));
+  for (int from = 0; from < workers_; ++from)
+    for (int to = 0; to < workers_; ++to)
+      if (to != from) all.push_back({from, to});
+  lists_ = Lists(workers_, std::move(all));
+  return *lists_;
+}
+
+int64_t Graph::edge_count() const { return lists_ ? std::ssize(lists_->edges) : pairs_of(workers_); }
+
 std::span<const int> Graph::out(int worker) const {
-  return {receivers_.begin() + first_receiver_[worker], receivers_.begin() + first_receiver_[worker + 1]};
+  const Lists& all = lists();
+  return {all.receivers.begin() + all.first_receiver[worker], all.receivers.begin() + all.first_receiver[worker + 1]};
 }
 
 std::span<const int> Graph::in(int worker) const {
-  return {senders_.begin() + first_sender_[worker], senders_.begin() + first_sender_[worker + 1]};
+  const Lists& all = lists();
+  return {all.senders.begin() + all.first_sender[worker], all.senders.begin() + all.first_sender[worker + 1]};
 }
 
 int Graph::edge_index(int from, int to) const {
-  const auto found = std::lower_bound(edges_.begin(), edges_.end(), Edge{from, to});
-  return found != edges_.end() && *found == Edge{from, to} ? static_cast<int>(found - edges_.begin()) : -1;
+  const std::vector<Edge>& all = edges();
+  const auto found = std::lower_bound(all.begin(), all.end(), Edge{from, to});
+  return found != all.end() && *found == Edge{from, to} ? static_cast<int>(found - all.begin()) : -1;
 }
 
+bool Graph::is_complete() const { return edge_count() == pairs_of(workers_); }
+
 bool Graph::is_symmetric() const {
+  if (is_complete()) return true;
   // A graph is symmetric if every worker's sorted senders equal its sorted receivers.
-  return first_receiver_ == first_sender_ && receivers_ == senders_;
+  const Lists& all = lists();
+  return all.first_receiver == all.first_sender && all.receivers == all.senders;
 }
 
 bool Graph::is_connected() const { return reach(*this, 0, false).workers == workers_ && reach(*this, 0, true).workers == workers_; }
 
-bool Graph::is_tree() const { return std::ssize(edges_) == 2 * (int64_t{workers_} - 1) && is_symmetric() && is_connected(); }
+bool Graph::is_tree() const { return edge_count() == 2 * (int64_t{workers_} - 1) && is_symmetric() && is_connected(); }
 
 std::optional<int> Graph::diameter() const {
+  if (is_complete()) return workers_ > 1 ? 1 : 0;
   const Reach first = reach(*this, 0, false);
   if (first.workers < workers_) return -1;
   if (is_tree()) return reach(*this, first.farthest, false).hops;  // in a tree, the farthest worker ends a longest path
@@ -114,12 +147,14 @@ std::optional<int> Graph::diameter() const {
 }
 
 int Graph::min_degree() const {
+  if (is_complete()) return workers_ - 1;
   size_t degree = out(0).size();
   for (int worker = 1; worker < workers_; ++worker) degree = std::min(degree, out(worker).size());
   return static_cast<int>(degree);
 }
 
 int Graph::max_degree() const {
+  if (is_complete()) return workers_ - 1;
   size_t degree = 0;
   for (int worker = 0; worker < workers_; ++worker) degree = std::max(degree, out(worker).size());
   return static_cast<int>(degree);

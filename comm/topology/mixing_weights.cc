@@ -114,9 +114,15 @@ std::vector<MixingMatrix> push_weights(const Topology& topology) {
   return matrices;
 }
 
+bool Topology::has_weights() const {
+  return !weights.empty() || std::ranges::all_of(graphs, [](const Graph& each) { return why_no_weights(each).empty(); });
+}
+
 const MixingMatrix& Topology::mixing(int64_t step, int lane) const {
-  if (weights.empty())
+  if (weights.empty()) {
     for (const Graph& each : graphs) REQUIRE(why_no_weights(each).empty(), "{}: {}", name, why_no_weights(each));
+    for (const Graph& each : graphs) weights.push_back(mixing_matrix(each, weight_rule));
+  }
   return weights.at(static_cast<size_t>(step % period * lanes + lane));
 }
 

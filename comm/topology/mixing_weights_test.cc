@@ -80,6 +80,7 @@ TEST(Mixing, DoublyStochasticOnEveryTopology) {
     for (const std::string& name : names_for(n)) {
       for (const std::string rule : {"metropolis", "lazy", "max_degree", "edge:0.025"}) {
         const Topology topology = make_topology(name, n, rule);
+        topology.mixing(0);
         ASSERT_EQ(topology.weights.size(), topology.graphs.size());
         for (size_t k = 0; k < topology.graphs.size(); ++k) {
           const Graph& graph = topology.graphs[k];
@@ -131,7 +132,7 @@ TEST(Mixing, RejectsDirectedGraphsOfUnequalDegree) {
   const std::string path = ::testing::TempDir() + "mixing_test_unbalanced.txt";
   std::ofstream(path) << "directed\n0 1\n1 2\n2 0\n0 2\n";
   const Topology topology = make_topology("file:" + path, 3);
-  EXPECT_TRUE(topology.weights.empty());
+  EXPECT_FALSE(topology.has_weights());
   EXPECT_REJECTED(topology.mixing(0), "worker 0 has 1 senders and 2 receivers");
   EXPECT_REJECTED(spectrum(topology), "worker 0 has 1 senders and 2 receivers");
 }
@@ -139,6 +140,7 @@ TEST(Mixing, RejectsDirectedGraphsOfUnequalDegree) {
 /// Relabels the workers at random, so that no closed form applies.
 Topology renamed(Topology topology) {
   const auto names = permutation(topology.workers, Random(1, 0, 0, Purpose::probe));
+  topology.name = "renamed";
   topology.weights.clear();
   for (Graph& graph : topology.graphs) {
     std::vector<Edge> edges;

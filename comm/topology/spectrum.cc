@@ -255,6 +255,7 @@ Spectrum spectrum(const std::vector<Circulant>& phases, const std::string& weigh
 }
 
 Spectrum spectrum(const Topology& topology) {
+  if (topology.name == "complete") return spectrum(std::vector{complete(topology.workers)}, topology.weight_rule);
   Spectrum slowest;
   for (int lane = 0; lane < topology.lanes; ++lane) {
     std::vector<MixingMatrix> steps;

@@ -56,13 +56,13 @@ const Family& find_family(const std::string& name) {
   fail_unknown("topology", name, known);
 }
 
-/// Expands a graph into its edge list.
+/// Expands a graph into its edge list. A complete graph does that by itself, when it has to.
 Graph listed(const Graph& graph) { return graph; }
 Graph listed(const Circulant& graph) {
-  constexpr int64_t kMost = 1 << 24;  // 0.3 GB with both adjacency lists
+  if (std::ssize(graph.receivers) == graph.workers() - 1) return Graph::complete(graph.workers());
   const int64_t count = std::ssize(graph.receivers) * int64_t{graph.workers()};
-  REQUIRE(count <= kMost, "a graph of {} workers with {} receivers each has {} edges, more than {}", graph.workers(),
-          graph.receivers.size(), count, kMost);
+  REQUIRE(count <= kMostEdges, "a graph of {} workers with {} receivers each has {} edges, more than {}", graph.workers(),
+          graph.receivers.size(), count, kMostEdges);
   std::vector<Edge> edges;
   edges.reserve(static_cast<size_t>(count));
   for (int worker = 0; worker < graph.workers(); ++worker)
@@ -109,8 +109,10 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
   topology.period = static_cast<int>(topology.graphs.size()) / topology.lanes;
   topology.sentence = described.sentence;
   topology.weights = std::move(described.own_weights);
-  if (topology.weights.empty() && std::ranges::all_of(topology.graphs, [](const Graph& graph) { return why_no_weights(graph).empty(); }))
-    for (const Graph& graph : topology.graphs) topology.weights.push_back(mixing_matrix(graph, weights));
+  topology.weight_rule = weights;
+  // An impossible rule is rejected now. One row of a complete graph is enough for that.
+  if (name == "complete") mixing_row(complete(workers), weights);
+  else if (topology.has_weights()) topology.mixing(0);
   return topology;
 }
 

@@ -15,7 +15,8 @@
 
 namespace skewbench::topology {
 
-inline constexpr int kMostWorkers = 65536;  ///< an edge id, from * workers + to, must fit a 32-bit random stream id
+inline constexpr int kMostWorkers = 65536;      ///< an edge id, from * workers + to, must fit a 32-bit random stream id
+inline constexpr int64_t kMostEdges = 1 << 24;  ///< in a list of edges: 0.3 GB with both adjacency lists
 
 /// `from` sends to `to`.
 struct Edge {
@@ -28,14 +29,20 @@ class Graph {
  public:
   /// Takes the edges in any order. Rejects fewer than one worker, ids outside 0..workers-1, self loops and duplicates.
   Graph(int workers, std::vector<Edge> edges);
+  /// The graph of all pairs. It takes no memory until edges(), out(), in() or edge_index() needs its edges, which an all-reduce never does.
+  /// Those calls throw if there are more than kMostEdges.
+  static Graph complete(int workers);
 
   int workers() const { return workers_; }
-  const std::vector<Edge>& edges() const { return edges_; }  ///< sorted by (from, to)
+  int64_t edge_count() const;
+  bool is_listed() const { return lists_.has_value(); }             ///< false for a complete graph whose edges nobody has asked for
+  const std::vector<Edge>& edges() const { return lists().edges; }  ///< sorted by (from, to)
 
   std::span<const int> out(int worker) const;  ///< its receivers, ascending
   std::span<const int> in(int worker) const;   ///< its senders, ascending
   int edge_index(int from, int to) const;      ///< position in edges(), -1 if there is no such edge
 
+  bool is_complete() const;   ///< every worker sends to every other
   bool is_symmetric() const;  ///< every edge has its reverse
   bool is_connected() const;  ///< strongly: every worker reaches every other
   bool is_tree() const;       ///< symmetric, connected, without cycles; one worker alone is a tree
@@ -46,10 +53,16 @@ class Graph {
   int max_degree() const;  ///< largest number of receivers of a worker
 
  private:
+  struct Lists {
+    Lists(int workers, std::vector<Edge> unsorted);
+    std::vector<Edge> edges;
+    std::vector<int> receivers, senders;            // concatenated over the workers
+    std::vector<int> first_receiver, first_sender;  // [workers + 1], where each worker's part starts
+  };
+  const Lists& lists() const;
+
   int workers_;
-  std::vector<Edge> edges_;
-  std::vector<int> receivers_, senders_;            // concatenated over the workers
-  std::vector<int> first_receiver_, first_sender_;  // [workers + 1], where each worker's part starts
+  mutable std::optional<Lists> lists_;
 };
 
 /// The mixing weights of one worker, for itself and its in-neighbours, sorted by worker id.
@@ -70,12 +83,15 @@ struct Topology {
   int workers = 1;
   int lanes = 1;
   int period = 1;
-  std::vector<Graph> graphs;          ///< [phase * lanes + lane], phase in 0..period-1
-  std::vector<MixingMatrix> weights;  ///< likewise, one for each graph; empty if one of the graphs has none (why_no_weights)
-  std::string sentence;               ///< a short description
+  std::vector<Graph> graphs;                  ///< [phase * lanes + lane], phase in 0..period-1
+  mutable std::vector<MixingMatrix> weights;  ///< likewise; read them with mixing(), which computes those of `complete` at first use
+  std::string weight_rule = "metropolis";     ///< for mixing_matrix()
+  std::string sentence;                       ///< a short description
 
   /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;
+  /// False if one of the graphs has no mixing weights (why_no_weights).
+  bool has_weights() const;
   /// The mixing weights of that graph. Throws if the topology has none.
   const MixingMatrix& mixing(int64_t step, int lane = 0) const;
 };

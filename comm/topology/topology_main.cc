@@ -26,7 +26,7 @@ void print_graph(const Topology& topology, int phase, int lane) {
   const bool is_symmetric = graph.is_symmetric();
   const std::optional<int> diameter = graph.diameter();
   std::string gap = "-", second = "-", smallest = "-";
-  if (!topology.weights.empty()) {
+  if (topology.has_weights()) {
     const Spectrum values = spectrum(topology.mixing(phase, lane));
     gap = number(values.gap());
     second = number(values.second);
@@ -49,7 +49,7 @@ void print_topology(const Topology& topology, const std::string& weights) {
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) print_graph(topology, phase, lane);
   }
-  if (topology.period > 1 && !topology.weights.empty()) fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
+  if (topology.period > 1 && topology.has_weights()) fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
 }
 
 /// Prints the edges in the format of edge-list files.

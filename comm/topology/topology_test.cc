@@ -262,7 +262,7 @@ TEST(Topology, RejectsBadNames) {
   EXPECT_REJECTED(make_topology("ring", 0), "1 to 65536 workers, not 0");
   EXPECT_REJECTED(make_topology("ring", -3), "not -3");
   EXPECT_REJECTED(make_topology("ring", 65537), "not 65537");
-  EXPECT_REJECTED(make_topology("complete", 65536), "4294901760 edges, more than 16777216");
+  EXPECT_REJECTED(make_topology("complete", 65536).graph(0).edges(), "4294901760 edges, more than 16777216");
   EXPECT_REJECTED(make_topology("ring:3", 4), "'ring' takes no argument, as in 'ring:3'");
   EXPECT_REJECTED(make_topology("file", 4), "'file' needs an argument: file:PATH");
   EXPECT_REJECTED(make_topology("file:", 4), "'file:' ends in a colon without an argument");
@@ -342,6 +342,17 @@ TEST_F(EdgeListFile, AllWorkersMustBeConnected) {
 TEST_F(EdgeListFile, MissingAndUnreadable) {
   EXPECT_REJECTED(make_topology("file:" + path_, 3), "cannot open the edge list '" + path_ + "': No such file");
   EXPECT_REJECTED(make_topology("file:" + ::testing::TempDir(), 3), "cannot read the edge list");
+}
+
+TEST(Graph, ACompleteGraphIsDescribedWithoutListingItsEdges) {
+  const Topology topology = make_topology("complete", kMostWorkers, "lazy");
+  const Graph& graph = topology.graph(0);
+  EXPECT_TRUE(graph.is_complete() && graph.is_symmetric() && topology.has_weights());
+  EXPECT_EQ(graph.diameter(), 1);
+  EXPECT_EQ(graph.max_degree(), kMostWorkers - 1);
+  EXPECT_NEAR(spectrum(topology).gap(), 0.5, 1e-9);
+  EXPECT_FALSE(graph.is_listed());
+  EXPECT_REJECTED(make_topology("complete", 5, "edge:0.3"), "at most 0.25");
 }
 
 }  // namespace

@@ -24,6 +24,7 @@ SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four o
 SMALL = {"dataset": "synthetic:8x8x1,4,84,40", "model": "mlp", "norm": "none", "workers": "7", "batch": "3", "lr": "0.1",
          "skew": "dirichlet:0.5", "eval-samples": "20", "eval-every": "0.5", "epochs": "2"}
 WORKERS, STEPS, EVALUATIONS = 7, 8, 5
+ALL_REDUCE = ("algorithm", "all_reduce_sgd"), ("topology", "complete")
 QUADRATICS = {"dataset": "quadratics", "workers": "5", "epochs": "40", "eval-every": "10", "trajectory": ""}
 
 # Datasets that depend only on the case.
@@ -136,7 +137,7 @@ class Contents(RunTest):
             self.assertEqual([name for name, value in group.items() if not isinstance(value, str)], [], "h5py does not read it as text")
 
         self.assertEqual((texts["schema"], texts["suite"], texts["kind"], texts["status"], texts["verdict"], texts["reason"]),
-                         (2, "skewbench", "train", "complete", "PASSED", ""))
+                         (3, "skewbench", "train", "complete", "PASSED", ""))
         for name in ("started_utc", "ended_utc"):
             self.assertRegex(texts[name], r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
         self.assertEqual({name: groups["config"][name] for name in SMALL}, SMALL)
@@ -187,7 +188,7 @@ class Contents(RunTest):
 
 class Bytes(RunTest):
     def test_edges_add_up_to_workers(self):
-        for ranks, changes in ((2, ()), (3, ()), (3, (("topology", "binary_tree"), ("algorithm", "relaysgd")))):
+        for ranks, changes in ((2, ()), (3, ()), (3, (("topology", "binary_tree"), ("algorithm", "relaysgd"))), (3, ALL_REDUCE)):
             arrays, _ = contents(self.result(ranks, *changes))
             for column, name in ((2, "payload_bytes"), (3, "wire_bytes")):
                 sums = np.bincount(arrays["edge_bytes"][:, 0], weights=arrays["edge_bytes"][:, column], minlength=WORKERS)
@@ -210,11 +211,23 @@ class Bytes(RunTest):
         self.assertEqual(arrays["wire_bytes"].tolist(), [[0] * WORKERS] * EVALUATIONS)
         self.assertEqual(arrays["edge_bytes"][:, 3].tolist(), [0] * 2 * WORKERS)
 
+    def test_an_all_reduce_needs_no_edges(self):
+        workers = 5000  # the driver refuses to list the edges of more than 4,096
+        many = {**SMALL, "dataset": "synthetic:2x2x1,2,5000,8", "model": "logistic", "skew": "iid", "workers": str(workers), "batch": "1",
+                "topology": "complete", "eval-every": "2", "preflight": ""}
+        for algorithm in ("all_reduce_sgd", "fedavg:every=1,nova=on", "scadles"):
+            path = self.folder / f"many_{algorithm}.h5"
+            self.run_train({**many, "algorithm": algorithm}, 2, path)
+            with h5py.File(path, "r") as file:
+                self.assertEqual(file["topology/edges"].shape, (0, 4))
+                self.assertEqual(file["edge_bytes"][:, :2].tolist(), [[worker, worker] for worker in range(workers)])
+        with self.assertRaisesRegex(AssertionError, "exit code 1: train: a complete graph of 5000 workers has 24995000 edges"):
+            self.run_train({**many, "algorithm": "gaia"}, 1, self.folder / "many_gaia.h5")
+
 
 class SameBits(RunTest):
     def test_on_any_number_of_ranks(self):
-        for changes in ((), (("algorithm", "all_reduce_sgd"), ("topology", "complete")),
-                        (("algorithm", "relaysgd"), ("topology", "binary_tree"))):
+        for changes in ((), ALL_REDUCE, (("algorithm", "relaysgd"), ("topology", "binary_tree"))):
             want, _ = contents(self.result(1, *changes))
             for ranks in (2, 3):
                 self.assert_same_bits(contents(self.result(ranks, *changes))[0], want)

@@ -24,7 +24,9 @@ namespace {
 /// weights, products round up as often as down and rows sum to exactly 1.
 template <class T>
 std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology) {
-  std::vector<topology::MixingMatrix> weights = topology.weights;
+  std::vector<topology::MixingMatrix> weights;
+  for (int phase = 0; phase < topology.period; ++phase)
+    for (int lane = 0; lane < topology.lanes; ++lane) weights.push_back(topology.mixing(phase, lane));
   if (std::is_same_v<T, double>) return weights;
   for (topology::MixingMatrix& matrix : weights)
     for (int i = 0; topology::MixingRow & row : matrix.rows) {

@@ -52,7 +52,7 @@ struct SplitNN : Algorithm {
   const Architecture::Cut cut = network.architecture().cut(ctx.parameters().count("layers"));
   const int64_t batch = ctx.hyper().batch, crossing = batch * network.architecture().shape(cut.layers).size();
   LocalStep<T> local{ctx};
-  exchange::Meter uncounted{{}, {}, /*counts_bytes=*/false};
+  exchange::Meter uncounted;
   all_reduce::AllReduce<T> server{ctx.exchange().transport(), ctx.exchange().placement(), uncounted, ctx.layout().size()};
   const int activations = open("activations", crossing), labels = open("labels", batch, sizeof(int32_t), Location::host);
   struct Part {

@@ -93,8 +93,7 @@ void one_graph(const topology::Topology& topology) {
 }
 
 void complete_graph(const topology::Topology& topology) {
-  const int64_t n = topology.workers;
-  const bool is_complete = topology.lanes == 1 && topology.period == 1 && std::ssize(topology.graph(0).edges()) == n * (n - 1);
+  const bool is_complete = topology.lanes == 1 && topology.period == 1 && topology.graph(0).is_complete();
   REQUIRE(is_complete, "it needs a complete graph, which {} is not", topology.name);
 }
 

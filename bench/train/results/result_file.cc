@@ -21,7 +21,7 @@ using namespace result_formats;
 std::string utc_now() { return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time(nullptr))); }
 
 Attributes initial_attributes(const RunDescription& run) {
-  Attributes attributes = {{"schema", "2"},
+  Attributes attributes = {{"schema", "3"},
                            {"suite", "skewbench"},
                            {"kind", "train"},
                            {"case", run.case_string},

@@ -25,7 +25,7 @@ using File = std::unique_ptr<std::FILE, int (*)(std::FILE*)>;
 struct RunDescription {
   std::string case_string;
   TextPairs config, environment, topology, model;     ///< become groups of string attributes
-  std::vector<std::array<int32_t, 4>> edges;          ///< phase, lane, from, to
+  std::vector<std::array<int32_t, 4>> edges;          ///< phase, lane, from, to; none for `complete`
   std::vector<std::vector<int64_t>> class_histogram;  ///< [n][K]; empty for tasks without classes
   std::vector<int64_t> samples;                       ///< [n] training samples of each worker
   std::vector<int32_t> evaluated_workers;             ///< [m]
@@ -50,7 +50,7 @@ struct EvaluationRow {
   std::vector<std::vector<double>> recorded;  ///< [name][n]
 };
 
-/// Bytes that worker `from` sent to worker `to` in the whole run.
+/// Bytes that worker `from` sent to worker `to` in the whole run. If both are the same: to all others, in collectives.
 struct EdgeRow {
   int64_t from = 0, to = 0, payload = 0, wire = 0;
 };

@@ -146,8 +146,8 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
   if (options.integer("eval-gossip") != 0) {
     settings.eval_gossip = positive(options, "eval-gossip", 1'000'000);
     REQUIRE(settings.has_images, "--eval-gossip {} records an accuracy; {} has none", settings.eval_gossip, options.text("model"));
-    REQUIRE(settings.topology.weights.size() == settings.topology.graphs.size(), "--eval-gossip {} needs mixing weights; {} has none",
-            settings.eval_gossip, options.text("topology"));
+    REQUIRE(settings.topology.has_weights(), "--eval-gossip {} needs mixing weights; {} has none", settings.eval_gossip,
+            options.text("topology"));
   }
   if (const std::string& target = options.text("stop-at"); target != "none") {
     settings.stop_at = options.number("stop-at");
