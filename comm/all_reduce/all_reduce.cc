@@ -4,27 +4,22 @@
 #include <utility>
 
 #include "comm/exchange/phase_timer.h"
-#include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
-#include "kernels/mix/mix.h"
+#include "kernels/base/integers.h"
 
 namespace skewbench::all_reduce {
 
 template <class T>
-AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count)
-    : transport_(transport), placement_(placement), meter_(meter), count_(count), buffer_(transport.memory()), result_(transport.memory()) {
+AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count,
+                        std::optional<Method> method)
+    : transport_(transport), placement_(placement), meter_(meter), count_(count), method_(method), buffer_(transport.memory()),
+      result_(transport.memory()) {
   REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
   result_.at_least(count);
 }
 
-/// Slices are whole cache lines, so two owners never write to the same line. The last slices may be empty.
-template <class T>
-int64_t AllReduce<T>::slice_begin(int worker) const {
-  const int64_t n = placement_.workers(), share = round_up((count_ + n - 1) / n, 16);
-  return std::min(worker * share, count_);
-}
-
-/// A worker sends every other worker that one's slice of its vector, and its own slice of the result.
+/// The payload of every method is that of slices: a worker sends each other worker that one's slice of its vector, and its own slice of the
+/// result.
 template <class T>
 void AllReduce<T>::count_payload() {
   const int64_t others = placement_.workers() - 1;
@@ -86,24 +81,84 @@ void AllReduce<T>::gather() {
 }
 
 template <class T>
+void AllReduce<T>::sum_into_result(const Inputs& inputs, int64_t begin, int64_t length) {
+  const exchange::PhaseTimer timer(meter_, exchange::Phase::mix);
+  mix::mix<T>(transport_.memory(), inputs, length, result_.data() + begin, 1);
+}
+
+template <class T>
+void AllReduce<T>::sum_slices(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
+  if (placement_.ranks() > 1) scatter(source);
+  const int64_t begin = slice_begin(placement_.first()), own = slice_begin(placement_.last()) - begin;
+  if (own > 0) {
+    Inputs inputs;
+    std::size_t remote = 0;
+    for (int i = 0; i < placement_.workers(); ++i) {
+      const T* data = placement_.hosts(i) ? source(i) + begin : static_cast<const T*>(received_[remote++].data);
+      inputs.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
+    }
+    sum_into_result(inputs, begin, own);
+  }
+  if (placement_.ranks() == 1) return;
+  transport_.await_release();  // the sources may change after this
+  gather();
+}
+
+template <class T>
+auto AllReduce<T>::local_inputs(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) const -> Inputs {
+  Inputs inputs;
+  for (int i = placement_.first(); i < placement_.last(); ++i)
+    inputs.push_back({source(i), 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
+  return inputs;
+}
+
+/// Adds a piece of the local vectors to that piece of result_, which holds the sum of the ranks before this one.
+template <class T>
+void AllReduce<T>::add_to_running_sum(const Inputs& local, int64_t begin, int64_t length) {
+  Inputs inputs;
+  if (placement_.rank() > 0) inputs.push_back({result_.data() + begin, 1, T(1)});  // exact, so the chain of roundings just goes on
+  for (const mix::Input<T>& input : local) inputs.push_back({input.data + begin, 1, input.weight});
+  sum_into_result(inputs, begin, length);
+}
+
+/// Hop h leads from rank h mod R to the next rank. On its first R - 1 hops a piece collects the sum, and on R - 1 more it spreads the
+/// result. Piece k makes hop h in round k + h, so all links work at once.
+template <class T>
+void AllReduce<T>::pass_running_sum(const Inputs& local) {
+  const int ranks = placement_.ranks(), rank = placement_.rank(), hops = 2 * (ranks - 1);
+  const int next = (rank + 1) % ranks, previous = (rank + ranks - 1) % ranks;
+  const topology::Edge edge_out{placement_.last() - 1, placement_.first_of(next)};
+  const topology::Edge edge_in{placement_.first_of(previous + 1) - 1, placement_.first()};
+  const int64_t piece = method_->piece, pieces = ceil_div(count_, piece);
+  const auto exists = [&](int64_t k) { return k >= 0 && k < pieces; };
+  const auto length = [&](int64_t k) { return std::min(piece, count_ - k * piece); };
+  const auto messages = [&](int64_t round, int sender, int peer, topology::Edge edge) {
+    std::vector<exchange::Message> list;
+    for (int hop = sender; hop < hops; hop += ranks) {
+      const int64_t k = round - hop;
+      if (exists(k)) list.push_back({peer, result_.data() + k * piece, length(k) * static_cast<int64_t>(sizeof(T)), edge});
+    }
+    return list;
+  };
+  const int64_t rounds = pieces + std::max(hops - 1, 0);
+  for (int64_t round = 0; round < rounds; ++round) {
+    if (const int64_t k = round - rank; exists(k)) add_to_running_sum(local, k * piece, length(k));
+    const std::vector<exchange::Message> sends = messages(round, rank, next, edge_out);
+    std::vector<exchange::Message> receives = messages(round, previous, previous, edge_in);
+    transfer(sends, receives);
+    transport_.await_release();
+  }
+}
+
+template <class T>
 const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
-  if (placement_.ranks() > 1) scatter(source);
-
-  const int64_t begin = slice_begin(placement_.first()), own = slice_begin(placement_.last()) - begin;
-  std::vector<mix::Input<T>> inputs;
-  std::size_t remote = 0;
-  for (int i = 0; i < placement_.workers(); ++i) {
-    const T* data = placement_.hosts(i) ? source(i) + begin : own > 0 ? static_cast<const T*>(received_[remote++].data) : nullptr;
-    inputs.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
+  if (!method_)  // not in the constructor, whose callers may fail on some ranks only
+    method_ = choose_method(placement_, hosts_of_ranks(transport_.communicator()), count_, sizeof(T), transport_.memory().on_device());
+  switch (method_->kind) {
+    case Method::slices: sum_slices(weight, source); break;
+    case Method::running_sum: pass_running_sum(local_inputs(weight, source)); break;
   }
-  if (own > 0) {
-    const exchange::PhaseTimer mixing(meter_, exchange::Phase::mix);
-    mix::mix<T>(transport_.memory(), inputs, own, result_.data() + begin, 1);
-  }
-  if (placement_.ranks() > 1) transport_.await_release();  // the sources may change after this
-
-  if (placement_.ranks() > 1) gather();
   count_payload();
   const auto n = static_cast<double>(placement_.workers());
   meter_.clock.run_ring_rounds(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);

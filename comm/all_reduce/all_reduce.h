@@ -1,17 +1,19 @@
 // All-reduce with a fixed summation order: every worker gets the weighted sum of all workers' vectors.
 //
-// Each worker owns a slice of the coordinates and receives that slice from all others. It sums by ascending worker id, in the scalar type
-// with fused multiply-adds (kernels/mix), and sends the result to all. Each worker sends 2 (n-1)/n of a vector, as in a ring all-reduce.
-// MPI_Allreduce is not used because its result depends on the number of ranks.
+// The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so its bits do not depend on the ranks.
+// The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways in which the vectors travel.
 #pragma once
 
+#include <optional>
 #include <vector>
 
+#include "comm/all_reduce/method.h"
 #include "comm/exchange/meter.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/transport.h"
 #include "comm/exchange/worker_vectors.h"
 #include "kernels/device/memory.h"
+#include "kernels/mix/mix.h"
 
 namespace skewbench::all_reduce {
 
@@ -19,24 +21,34 @@ template <class T>
 class AllReduce {
  public:
   /// Reduces the first `count` elements of vectors in the transport's memory. The references must outlive this object. The transport is
-  /// available to other users between calls.
-  AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count);
+  /// available to other users between calls. Without a `method`, the first call of combine() takes that of choose_method().
+  AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter, int64_t count,
+            std::optional<Method> method = {});
 
   /// Collective. Returns sum_i weight[i] * source(i) over all n workers. The workers of a rank share one result, which is in the
   /// transport's memory and valid until the next call.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
 
  private:
-  int64_t slice_begin(int worker) const;
-  void count_payload();
-  void transfer(const std::vector<exchange::Message>& sends, std::vector<exchange::Message>& receives);
+  using Inputs = std::vector<mix::Input<T>>;
+
+  void sum_slices(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
   void scatter(const exchange::VectorOf<const T>& source);
   void gather();
+  void pass_running_sum(const Inputs& local);
+  void add_to_running_sum(const Inputs& local, int64_t begin, int64_t length);
+
+  Inputs local_inputs(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) const;
+  void sum_into_result(const Inputs& inputs, int64_t begin, int64_t length);
+  int64_t slice_begin(int worker) const { return all_reduce::slice_begin(worker, placement_.workers(), count_); }
+  void count_payload();
+  void transfer(const std::vector<exchange::Message>& sends, std::vector<exchange::Message>& receives);
 
   exchange::Transport& transport_;
   const exchange::Placement& placement_;
   exchange::Meter& meter_;
   int64_t count_;
+  std::optional<Method> method_;
   std::vector<exchange::Message> received_;  // this rank's slices of the remote workers' vectors, ascending
   Buffer<T> buffer_;                         // holds those that cannot be read in place
   Buffer<T> result_;                         // [count]

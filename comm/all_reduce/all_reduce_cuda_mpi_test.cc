@@ -10,17 +10,14 @@
 namespace skewbench::all_reduce {
 namespace {
 
-TEST(AllReduceCuda, MatchesTheReferenceBitwise) {
-  NEEDS_DEVICE();
-  device::Queue queue;
-  const Memory memory(queue);
-  const exchange::Communicator& communicator = *exchange::test_communicator();
-  const auto transport = exchange::make_transport(communicator, memory, "mpi");
+void expect_same_bits(exchange::Transport& transport, Method method) {
+  const Memory memory = transport.memory();
+  const exchange::Communicator& communicator = transport.communicator();
   for (const int workers : {3, 8}) {
     for (const int64_t count : {1, 16, 333}) {  // fewer elements than workers, and tails
       const exchange::Placement placement(workers, communicator.size(), communicator.rank());
       exchange::Meter meter;
-      AllReduce<float> all_reduce(*transport, placement, meter, count);
+      AllReduce<float> all_reduce(transport, placement, meter, count, method);
       const auto x = random_vectors<float>(workers, count, count);
       DeviceVectors vectors(memory, placement, count);
       for (int i = placement.first(); i < placement.last(); ++i) vectors.set(i, x[static_cast<std::size_t>(i)]);
@@ -35,6 +32,20 @@ TEST(AllReduceCuda, MatchesTheReferenceBitwise) {
       }
     }
   }
+}
+
+class AllReduceCuda : public testing::TestWithParam<std::string> {};
+INSTANTIATE_TEST_SUITE_P(Device, AllReduceCuda, testing::ValuesIn(exchange::transport_names(/*on_device=*/true)));
+
+TEST_P(AllReduceCuda, MatchesTheReferenceBitwise) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const std::string reason = exchange::why_unavailable(communicator, Memory(queue), GetParam());
+  if (!reason.empty()) GTEST_SKIP() << reason;
+  const auto transport = exchange::make_transport(communicator, Memory(queue), GetParam());
+  expect_same_bits(*transport, {Method::slices});
+  expect_same_bits(*transport, {Method::running_sum, 64});
 }
 
 }  // namespace

@@ -14,14 +14,15 @@ namespace skewbench::all_reduce {
 namespace {
 
 template <class T>
-void expect_same_bits() {
+void expect_same_bits(Method method, const std::string& transport_name) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
-  const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
+  const auto arena = exchange::make_arena(communicator, transport_name);
+  const auto transport = exchange::make_transport(communicator, arena ? Memory(*arena) : Memory(), transport_name);
   for (const int workers : {8, 13, 32}) {
     for (const int64_t count : {1, 15, 16, 100, 1037, 5000}) {  // fewer elements than workers, and tails
       const exchange::Placement placement(workers, communicator.size(), communicator.rank());
       exchange::Meter meter;
-      AllReduce<T> all_reduce(*transport, placement, meter, count);
+      AllReduce<T> all_reduce(*transport, placement, meter, count, method);
       const auto x = random_vectors<T>(workers, count, count);
       std::vector<double> weight;
       for (int i = 0; i < workers; ++i) weight.push_back((i + 1.0) / workers);
@@ -35,8 +36,71 @@ void expect_same_bits() {
   }
 }
 
-TEST(AllReduce, FloatMatchesTheReferenceBitwise) { expect_same_bits<float>(); }
-TEST(AllReduce, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(); }
+TEST(AllReduce, SlicesMatchTheReferenceBitwise) {
+  expect_same_bits<float>({Method::slices}, "mpi");
+  expect_same_bits<double>({Method::slices}, "mpi");
+}
+
+TEST(AllReduce, TheRunningSumMatchesTheReferenceBitwise) {
+  expect_same_bits<float>({Method::running_sum, 208}, "mpi");
+  expect_same_bits<double>({Method::running_sum, 1024}, "auto");  // long enough to be lent through shared memory
+}
+
+/// Runs one all-reduce of floats, and returns what this rank's workers have sent.
+exchange::EdgeBytes bytes_sent(Method method, int workers, int64_t count) {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const exchange::Placement placement(workers, communicator.size(), communicator.rank());
+  exchange::Meter meter;
+  const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
+  const std::vector<float> x(static_cast<std::size_t>(count), 1.0f);
+  AllReduce<float>(*transport, placement, meter, count, method).combine(std::vector<double>(workers, 1.0), [&](int) { return x.data(); });
+  exchange::EdgeBytes sum;
+  for (const auto& [edge, bytes] : meter.ledger.edges()) {
+    sum.payload += bytes.payload;
+    sum.wire += bytes.wire;
+  }
+  return sum;
+}
+
+TEST(AllReduce, WithTheRunningSumARankSendsAtMostTwoVectors) {
+  const int ranks = exchange::test_communicator()->size(), rank = exchange::test_communicator()->rank();
+  int vectors = rank < ranks - 2 ? 2 : 1;  // the last rank passes on no sum, and the one before it no result
+  if (ranks == 1) vectors = 0;
+  for (const int workers : {8, 200}) {
+    const exchange::EdgeBytes sent = bytes_sent({Method::running_sum, 208}, workers, 1000);
+    EXPECT_EQ(sent.wire, vectors * 4000);
+    EXPECT_EQ(sent.payload, bytes_sent({Method::slices}, workers, 1000).payload);
+  }
+}
+
+Method method_for(int workers, const std::vector<int>& hosts, int64_t count) {
+  return choose_method(exchange::Placement(workers, static_cast<int>(hosts.size()), 0), hosts, count, 4, /*on_device=*/false);
+}
+
+TEST(ChooseMethod, TakesTheRunningSumOnlyWhereItWins) {
+  const std::vector<int> four_hosts = {0, 1, 2, 3};
+  EXPECT_EQ(method_for(32, four_hosts, 100'000).kind, Method::running_sum);
+  EXPECT_EQ(method_for(4096, four_hosts, 650).kind, Method::running_sum);
+  EXPECT_EQ(method_for(32, {0, 0, 0, 0}, 100'000).kind, Method::slices) << "one host";
+  EXPECT_EQ(method_for(4, four_hosts, 10'000'000).kind, Method::slices) << "1.5 vectors a link instead of 2";
+  EXPECT_EQ(method_for(12, four_hosts, 250'000).kind, Method::slices) << "too close to call";
+  EXPECT_EQ(method_for(32, four_hosts, 650).kind, Method::slices) << "two rounds instead of six";
+  EXPECT_EQ(method_for(8, {0, 0, 0, 0, 4, 4, 4, 4}, 10'000'000).kind, Method::running_sum) << "one vector a link instead of 4";
+  EXPECT_EQ(method_for(8, {0, 1, 0, 1, 0, 1, 0, 1}, 10'000'000).kind, Method::slices) << "every hop leaves its host";
+}
+
+TEST(ChooseMethod, PiecesAreManyAndShort) {
+  for (const int64_t count : {100'000, 100'000'000}) {
+    const int64_t piece = method_for(32, {0, 1, 2, 3}, count).piece;
+    EXPECT_GE(count / piece, 12) << "twice the hops";
+    EXPECT_LT(4 * piece, 64 << 10);
+  }
+}
+
+TEST(ChooseMethod, TheRanksOfATestShareAHost) {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  EXPECT_EQ(hosts_of_ranks(communicator), std::vector<int>(static_cast<std::size_t>(communicator.size()), 0));
+}
 
 TEST(AllReduce, AWorkerSendsTwiceItsVectorLessItsOwnSlices) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
