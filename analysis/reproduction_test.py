@@ -121,7 +121,7 @@ class CompareTest(FolderTest):
 
     def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(self):
         options = {**SETUP, "model": "alexnet", "norm": "none", "skew": "label:60", "lr": "0.001"}
-        self.write({**options, "algorithm": "skewscout:updates=mean"}, 0.80, payload_per_step=100)
+        self.write({**options, "algorithm": "skewscout:updates=mean", "a-newer-option": "off"}, 0.80, payload_per_step=100)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])
         self.write({**options, "seed": "2"}, 0.80)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])

@@ -55,6 +55,7 @@ TEST(Operations, MatchTheirReferences) {
     for (const char* operation : {"exchange", "push_sum", "gossip:qsgd:levels=3"})
       expect_passed(row_of("ring", transport, operation, kBytes));
     expect_passed(row_of("complete", transport, "all_reduce", kBytes));
+    expect_passed(row_of("complete", transport, "all_reduce_library", kBytes));
     expect_passed(row_of("chain", transport, "relay_sum", kBytes));
   }
   for (const char* codec : {"ternary", "sign", "top_k", "random_k"})

@@ -81,11 +81,12 @@ class PushSumOperation : public WeightedOperation {
 
 class AllReduceOperation : public PeriodicOperation {
  public:
-  explicit AllReduceOperation(CaseFixture& fixture)
-      : PeriodicOperation(fixture), weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
+  explicit AllReduceOperation(CaseFixture& fixture) : AllReduceOperation(fixture, 1.0 / fixture.config.workers, std::nullopt) {}
+  AllReduceOperation(CaseFixture& fixture, double weight, std::optional<all_reduce::Method> method)
+      : PeriodicOperation(fixture), weights_(static_cast<std::size_t>(fixture.config.workers), weight),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, fixture.count);
+      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, fixture.count, method);
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
@@ -101,6 +102,13 @@ class AllReduceOperation : public PeriodicOperation {
   std::vector<double> weights_;
   std::vector<const float*> sums_;
   std::vector<all_reduce::AllReduce<float>> reduces_;  // a result is valid until the next call
+};
+
+/// The inputs are small integers and the weights are 1, so the sum is exact in whatever order the library takes.
+class LibraryAllReduceOperation : public AllReduceOperation {
+ public:
+  explicit LibraryAllReduceOperation(CaseFixture& fixture)
+      : AllReduceOperation(fixture, 1, all_reduce::Method{all_reduce::Method::library}) {}
 };
 
 class ExchangeOperation : public Operation {
@@ -211,6 +219,10 @@ const OperationEntry kOperations[] = {
     {{"relay_sum", "Average delayed values on a tree"}, make<RelaySumOperation>, false, false},
     {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},
     {{"all_reduce", "Average all workers' vectors"}, make<AllReduceOperation>, false, false},
+    {{"all_reduce_library", "Sum them by MPI_Allreduce or ncclAllReduce; bits vary with ranks"},
+     make<LibraryAllReduceOperation>,
+     false,
+     false},
 };
 
 const OperationEntry& find_operation(const std::string& operation) {

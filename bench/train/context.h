@@ -41,7 +41,8 @@ struct Hyperparameters {
   int64_t batch = 32;
   bool mix_statistics = false;  ///< running statistics are exchanged like parameters
   bool freeze_statistics = false;
-  bool plain_loops = false;  ///< --kernels ref, which includes the optimiser
+  bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
+  bool reduces_by_library = false;  ///< --all-reduce library
   uint64_t seed = 1;
   codec::Choice codec{};   ///< for algorithms that support compression
   Parameters algorithm{};  ///< from --algorithm NAME:...

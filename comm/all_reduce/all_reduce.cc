@@ -150,6 +150,15 @@ void AllReduce<T>::pass_running_sum(const Inputs& local) {
   }
 }
 
+/// The library does not tell what it sends. The wire bytes are the one vector that it is given, which is a lower bound.
+template <class T>
+void AllReduce<T>::sum_by_library(const Inputs& local) {
+  sum_into_result(local, 0, count_);
+  if (placement_.ranks() == 1) return;
+  transport_.sum_over_ranks(result_.data(), count_, scalar_type<T>());
+  meter_.ledger.to_all(placement_.first()).wire += count_ * static_cast<int64_t>(sizeof(T));
+}
+
 template <class T>
 const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
@@ -158,6 +167,7 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
   switch (method_->kind) {
     case Method::slices: sum_slices(weight, source); break;
     case Method::running_sum: pass_running_sum(local_inputs(weight, source)); break;
+    case Method::library: sum_by_library(local_inputs(weight, source)); break;
   }
   count_payload();
   const auto n = static_cast<double>(placement_.workers());

@@ -1,7 +1,8 @@
 // All-reduce with a fixed summation order: every worker gets the weighted sum of all workers' vectors.
 //
 // The sum runs by ascending worker id, in the scalar type with fused multiply-adds (kernels/mix), so its bits do not depend on the ranks.
-// The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways in which the vectors travel.
+// The payload is 2 (n-1)/n of a vector per worker, as in a ring all-reduce. method.h has the ways in which the vectors travel. One of them,
+// which must be asked for, leaves the order to MPI or NCCL.
 #pragma once
 
 #include <optional>
@@ -37,6 +38,7 @@ class AllReduce {
   void gather();
   void pass_running_sum(const Inputs& local);
   void add_to_running_sum(const Inputs& local, int64_t begin, int64_t length);
+  void sum_by_library(const Inputs& local);
 
   Inputs local_inputs(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) const;
   void sum_into_result(const Inputs& inputs, int64_t begin, int64_t length);

@@ -1,6 +1,8 @@
-// The fixed-order all-reduce with vectors on a device against one process, bit for bit.
+// Every method of the all-reduce with vectors on a device against one process, bit for bit.
 // ranks: 1 2 3
 #include "comm/all_reduce/all_reduce.h"
+
+#include <cmath>
 
 #include "comm/exchange/cuda_mpi_test_main.h"
 #include "comm/scheme_test_vectors.h"
@@ -18,11 +20,14 @@ void expect_same_bits(exchange::Transport& transport, Method method) {
       const exchange::Placement placement(workers, communicator.size(), communicator.rank());
       exchange::Meter meter;
       AllReduce<float> all_reduce(transport, placement, meter, count, method);
-      const auto x = random_vectors<float>(workers, count, count);
+      auto x = random_vectors<float>(workers, count, count);
+      if (method.kind == Method::library)  // with integers, every order of additions gives the same bits
+        for (std::vector<float>& vector : x)
+          for (float& value : vector) value = std::round(100 * value) + 1000;
       DeviceVectors vectors(memory, placement, count);
       for (int i = placement.first(); i < placement.last(); ++i) vectors.set(i, x[static_cast<std::size_t>(i)]);
       std::vector<double> weight;
-      for (int i = 0; i < workers; ++i) weight.push_back((i + 1.0) / workers);
+      for (int i = 0; i < workers; ++i) weight.push_back(i + 1.0);
       const auto want = all_reduce_ref(weight, x);
       for (int repeat = 0; repeat < 2; ++repeat) {
         std::vector<float> got(want.size());
@@ -46,6 +51,7 @@ TEST_P(AllReduceCuda, MatchesTheReferenceBitwise) {
   const auto transport = exchange::make_transport(communicator, Memory(queue), GetParam());
   expect_same_bits(*transport, {Method::slices});
   expect_same_bits(*transport, {Method::running_sum, 64});
+  expect_same_bits(*transport, {Method::library});
 }
 
 }  // namespace

@@ -46,6 +46,29 @@ TEST(AllReduce, TheRunningSumMatchesTheReferenceBitwise) {
   expect_same_bits<double>({Method::running_sum, 1024}, "auto");  // long enough to be lent through shared memory
 }
 
+template <class T>
+void expect_exact_sum_by_library() {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const int n = 13;
+  const exchange::Placement placement(n, communicator.size(), communicator.rank());
+  exchange::Meter meter;
+  const auto transport = exchange::make_transport(communicator, Memory(), "mpi");
+  std::vector<double> weight;
+  std::vector<std::vector<T>> x;
+  for (int i = 0; i < n; ++i) {
+    weight.push_back(i + 1);
+    x.push_back({T(1), T(i), T(-i * i)});
+  }
+  AllReduce<T> all_reduce(*transport, placement, meter, 3, Method{Method::library});
+  const T* got = all_reduce.combine(weight, [&](int i) { return x[static_cast<std::size_t>(i)].data(); });
+  EXPECT_EQ(std::vector<T>(got, got + 3), all_reduce_ref(weight, x));
+}
+
+TEST(AllReduce, TheLibrarySumsIntegersExactly) {
+  expect_exact_sum_by_library<float>();
+  expect_exact_sum_by_library<double>();
+}
+
 /// Runs one all-reduce of floats, and returns what this rank's workers have sent.
 exchange::EdgeBytes bytes_sent(Method method, int workers, int64_t count) {
   const exchange::Communicator& communicator = *exchange::test_communicator();

@@ -13,6 +13,7 @@ struct Method {
   enum Kind {
     slices,       ///< each rank sums its slice of all vectors
     running_sum,  ///< each rank adds its vectors to the sum of the ranks before it
+    library,      ///< each rank sums its vectors, and MPI or NCCL sums the ranks in an order of its own: other ranks give other bits
   };
   Kind kind;
   int64_t piece = 0;  ///< elements in a message of the running sum

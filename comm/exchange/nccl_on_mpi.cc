@@ -148,4 +148,18 @@ ncclResult_t ncclRecv(void* buffer, std::size_t count, ncclDataType_t type, int 
   return add(type, {Kind::receive, nullptr, buffer, count, peer, comm, stream});
 }
 
+ncclResult_t ncclAllReduce(const void* from, void* to, std::size_t count, ncclDataType_t type, ncclRedOp_t operation, ncclComm_t comm,
+                           cudaStream_t stream) {
+  const bool is_float = type == ncclFloat32;
+  if (!comm || depth > 0 || operation != ncclSum || count > INT32_MAX || (!is_float && type != ncclFloat64)) return ncclInvalidArgument;
+  std::vector<std::byte> host(count * (is_float ? sizeof(float) : sizeof(double)));
+  if (cudaStreamSynchronize(stream) != cudaSuccess) return ncclUnhandledCudaError;
+  if (cudaMemcpy(host.data(), from, host.size(), cudaMemcpyDeviceToHost) != cudaSuccess) return ncclUnhandledCudaError;
+  const MPI_Datatype datatype = is_float ? MPI_FLOAT : MPI_DOUBLE;
+  if (MPI_Allreduce(MPI_IN_PLACE, host.data(), static_cast<int>(count), datatype, MPI_SUM, comm->mpi) != MPI_SUCCESS)
+    return ncclRemoteError;
+  if (cudaMemcpyAsync(to, host.data(), host.size(), cudaMemcpyHostToDevice, stream) != cudaSuccess) return ncclUnhandledCudaError;
+  return ncclSuccess;
+}
+
 }  // extern "C"

@@ -16,6 +16,7 @@
 #include "kernels/base/names.h"
 #include "kernels/device/arena.h"
 #include "kernels/device/memory.h"
+#include "kernels/device/state.h"
 
 namespace skewbench::exchange {
 
@@ -78,6 +79,10 @@ class Transport {
   int64_t await(int64_t bytes = kWhole - 1);
   void await_release();
 
+  /// Collective, between rounds. Replaces `count` values of type f32 or f64 by their sum over the ranks, with MPI_Allreduce or
+  /// ncclAllReduce. The library chooses the order of the additions. By default, values on a device pass through the host.
+  virtual void sum_over_ranks(void* values, int64_t count, ScalarType type);
+
  private:
   /// Called by await(): the caller has nothing left to overlap with the messages.
   virtual void end_overlap() {}
@@ -109,6 +114,9 @@ std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memo
 /// The maximum size of a piece, a multiple of 64. Long messages are split so that mixing can start early and MPI's size limit does not
 /// apply. Tests may lower it, equally on all ranks.
 int64_t& piece_bytes();
+
+/// Collective. Transport::sum_over_ranks() for values that MPI can read now.
+void sum_by_mpi(const Communicator& communicator, void* values, int64_t count, ScalarType type);
 
 /// Whether the program is linked with NCCL.
 bool has_nccl();

@@ -144,6 +144,12 @@ class MpiTransport : public Transport {
 
   bool release() override { return progress() == kWhole; }
 
+  void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
+    if (staging_) return Transport::sum_over_ranks(values, count, type);
+    memory().wait();  // MPI knows nothing of streams
+    sum_by_mpi(communicator(), values, count, type);
+  }
+
   std::vector<PendingMessage> missing() const override {
     std::vector<PendingMessage> all;
     for (const Piece& piece : pieces_) {

@@ -84,6 +84,11 @@ class NcclTransport : public Transport {
   bool release() override { return progress() == kWhole; }
   std::vector<PendingMessage> missing() const override { return {}; }  // the device waits, not the host
 
+  void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
+    const ncclDataType_t datatype = type == ScalarType::f32 ? ncclFloat32 : ncclFloat64;
+    NCCL_CALL(comm_, ncclAllReduce(values, values, static_cast<std::size_t>(count), datatype, ncclSum, comm_, memory().queue().stream()));
+  }
+
  private:
   // The queue waits for the messages, the host does not.
   void end_overlap() override {

@@ -126,6 +126,8 @@ class NamesAndSizes(TrainTest):
             ("32", "--topology social_network --workers 16"),
             ("at most 0.5", "--weights edge:0.6"),
             ("sgp does not use the topology's mixing weights", "--algorithm sgp --weights lazy"),
+            ("d_psgd does not average by all-reduce; all_reduce_sgd, ", "--all-reduce library"),
+            ("cannot sum the messages of --codec sign", "--algorithm all_reduce_sgd --topology complete --codec sign --all-reduce library"),
             ("group", "--norm group:0"),
             ("d_psgd does not support compression; .*choco", "--codec sign"),
             ("not contractive.*--as-published", "--algorithm choco --codec qsgd"),

@@ -232,6 +232,17 @@ class SameBits(RunTest):
             for ranks in (2, 3):
                 self.assert_same_bits(contents(self.result(ranks, *changes))[0], want)
 
+    def test_the_librarys_all_reduce_only_comes_close_and_says_so(self):
+        want, _ = contents(self.result(3, *ALL_REDUCE))
+        path = self.result(3, *ALL_REDUCE, ("all-reduce", "library"))
+        got, texts = contents(path)
+        self.assertNotEqual(got["loss"].tolist(), want["loss"].tolist())
+        np.testing.assert_allclose(got["loss"], want["loss"], rtol=1e-4)
+        self.assertEqual(got["payload_bytes"].tolist(), want["payload_bytes"].tolist())
+        self.assertIn("/all-reduce=library/", texts["case"])
+        with h5py.File(path, "r") as file:
+            self.assertIn("not give the same bits on other rank counts", file["environment"].attrs["warning"])
+
     def test_on_any_number_of_threads(self):
         batches = ("workers", "2"), ("batch", "40")  # 32 samples are taken at a time
         want, _ = contents(self.result(1, *batches))

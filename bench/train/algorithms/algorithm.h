@@ -74,6 +74,7 @@ struct AlgorithmEntry {
   const char* before_mixing = nullptr;   ///< name of the vectors that still hold the local step's result after step(), for --eval-point
   bool tolerates_message_loss = false;   ///< allows --drop; set it if the source defines how to handle a lost message
   bool has_own_weights = false;          ///< ignores the topology's mixing weights, so --weights is rejected
+  bool uses_all_reduce = false;          ///< averages with MeanOfAll throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected
   const char* shares_samples = nullptr;  ///< a parameter that makes it send samples unless it is 0
   /// If set, a run warns unless the mixing matrix is symmetric with all eigenvalues above the result.

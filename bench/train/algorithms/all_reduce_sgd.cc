@@ -37,6 +37,7 @@ const Registered<AllReduceSgd> all_reduce_sgd{
      .runs_on = complete_graph,
      .tested_on = "complete",
      .has_own_weights = true,
+     .uses_all_reduce = true,
      .codecs = Codecs::sums}};
 
 }  // namespace skewbench::train

@@ -37,7 +37,9 @@ class MeanOfAll {
   explicit MeanOfAll(Context<T>& ctx) : ctx_(ctx), weight_(static_cast<std::size_t>(ctx.workers()), 1.0 / ctx.workers()) {
     const codec::Choice& codec = ctx.hyper().codec;
     if (codec.is_none()) {
-      all_reduce_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.exchanged());
+      std::optional<all_reduce::Method> method;
+      if (ctx.hyper().reduces_by_library) method = all_reduce::Method{all_reduce::Method::library};
+      all_reduce_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.exchanged(), method);
       return;
     }
     compressed_.emplace(ctx.exchange(), codec, codec.has_feedback(), ctx.layout(), ctx.exchanged(), ctx.hyper().seed);

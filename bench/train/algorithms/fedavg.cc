@@ -66,6 +66,7 @@ const Registered<FedAvg> fedavg{
          "50", {{"mu", "0", "[0, inf)", "FedProx: strength of the pull towards the last average"},
                 {"nova", "off", "off | on", "FedNova: normalise each update by its local steps, which differ only with epochs"}}),
      .has_own_weights = true,
+     .uses_all_reduce = true,
      .tunable = {"every", {"5", "10", "20", "50", "200", "500", "1000"}}}};  // SkewScout's list, from memory
 
 }  // namespace skewbench::train

@@ -196,6 +196,7 @@ const Registered<Scadles> scadles{
                     {"share", "0.1", "(0, 1]", "fraction of each tensor's coordinates that a sparse step sends"},
                     {"form", "paper", "paper | code", "definition of that error; code also adds error feedback"}},
      .has_own_weights = true,
+     .uses_all_reduce = true,
      .shares_samples = "sharers"}};
 
 }  // namespace skewbench::train

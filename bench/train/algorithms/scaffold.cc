@@ -51,6 +51,7 @@ const Registered<Scaffold> scaffold{
      .tested_on = "complete",
      .parameters =
          round_parameters("50", {{"corrects", "gradient", "gradient | step", "correct before the optimiser, or after it like NIID-Bench"}}),
-     .has_own_weights = true}};
+     .has_own_weights = true,
+     .uses_all_reduce = true}};
 
 }  // namespace skewbench::train

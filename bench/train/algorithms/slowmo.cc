@@ -47,10 +47,11 @@ const Registered<SlowMo> slowmo{
      .sentence = "d_psgd with a periodic slow momentum step from the exact mean of all models (Wang et al. 2020)",
      .runs_on = any_graph,
      .tested_on = "ring",
-     .parameters = {
-         {"every", "48", "1 ..", "steps between slow steps"},
-         {"slow_momentum", "0.5", "[0, 1)", "momentum of the slow steps; the authors found 0.2 best for 4 workers and 0.6 for 16"},
-         {"slow_rate", "1", "(0, 10]", "slow step size, as a multiple of the learning rate"},
-         {"fires", "first", "first | last", "take the slow step after the first or the last step of each period"}}}};
+     .parameters = {{"every", "48", "1 ..", "steps between slow steps"},
+                    {"slow_momentum", "0.5", "[0, 1)",
+                     "momentum of the slow steps; the authors found 0.2 best for 4 workers and 0.6 for 16"},
+                    {"slow_rate", "1", "(0, 10]", "slow step size, as a multiple of the learning rate"},
+                    {"fires", "first", "first | last", "take the slow step after the first or the last step of each period"}},
+     .uses_all_reduce = true}};
 
 }  // namespace skewbench::train

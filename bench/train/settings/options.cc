@@ -31,6 +31,9 @@ const std::vector<OptionGroup>& case_options() {
         {"codec", "none", "Message compression, for algorithms that support it."},
         {"as-published", "false", "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0", "Probability of losing a message, determined by seed, edge and round. Each algorithm has its own rule for this."},
+        {"all-reduce", "fixed_order",
+         "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is nccl). library does not "
+         "give the same bits on other rank counts, and the result carries a warning."},
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
        {{"epochs", "3", "Length of the run. May be a fraction, or steps: 11800steps.", kCommon},

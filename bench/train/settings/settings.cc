@@ -130,6 +130,19 @@ void check_rejections(const Options& options, const ChosenAlgorithm& algorithm) 
   }
 }
 
+/// Returns whether --all-reduce is `library`. Throws if the run then has no all-reduce.
+bool reduces_by_library(const Options& options, const ChosenAlgorithm& algorithm) {
+  one_of(options, "all-reduce", {"fixed_order", "library"});
+  if (options.text("all-reduce") != "library") return false;
+  const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
+  REQUIRE(averaging.uses_all_reduce, "--all-reduce library: {} does not average by all-reduce; {} do", averaging.name,
+          algorithms_with(&AlgorithmEntry::uses_all_reduce));
+  REQUIRE(options.text("codec") == "none", "--all-reduce library cannot sum the messages of --codec {}", options.text("codec"));
+  return true;
+}
+
+void add_warning(Settings& settings, const std::string& warning) { settings.warning += (settings.warning.empty() ? "" : "; ") + warning; }
+
 /// Checks and stores the options that say when and how the models are evaluated.
 void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
   settings.eval_every = positive_duration(options, "eval-every");
@@ -331,7 +344,9 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
                      .bandwidth = spread("bandwidth", {1, 1e15}, Purpose::bandwidth)};
   if (options.text("stream") != "none") settings.stream = parse_stream(options.text("stream"), workers, settings.hyper.seed);
   settings.trajectory = options.flag("trajectory");
-  if (!objection.empty()) settings.warning += (settings.warning.empty() ? "" : "; ") + objection;
+  if (!objection.empty()) add_warning(settings, objection);
+  settings.hyper.reduces_by_library = reduces_by_library(options, algorithm);
+  if (settings.hyper.reduces_by_library) add_warning(settings, "--all-reduce library does not give the same bits on other rank counts");
   return settings;
 }
 

@@ -49,7 +49,7 @@ struct Settings {
   bool cuda_graph = true;           ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;  ///< at most; not part of the case
   int threads = 1;                  ///< compute threads per rank on the host; not part of the case
-  std::string warning{};            ///< why the method is unsound; usually empty
+  std::string warning{};            ///< why the method is unsound or its bits may vary; usually empty
 };
 
 /// Throws for unknown names, impossible combinations and out-of-range values. Checks that need the data happen when it is loaded. Files in
