@@ -15,6 +15,8 @@
 namespace skewbench::bench_comm {
 namespace {
 
+bool is_all_reduce(const std::string& operation) { return operation.starts_with("all_reduce"); }
+
 constexpr Unit kBinarySizes[] = {{"B", 1}, {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}};
 /// A single letter is binary, as in nccl-tests.
 constexpr Unit kTypedSizes[] = {{"B", 1},        {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},   {"TB", 1e12},  {"PB", 1e15},
@@ -58,7 +60,7 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
   int64_t vectors = 1 + (has_codec ? 2 * each.workers : 0);  // the input sequence; a codec's reference
   if (each.memory == "device") return vectors;
   const bool only_sends = each.operation == "exchange" || each.operation == kOverlap;
-  vectors += (only_sends || each.operation == "all_reduce" ? 1 : 2) * placement.local();  // sources, results
+  vectors += (only_sends || is_all_reduce(each.operation) ? 1 : 2) * placement.local();  // sources, results
   std::set<int> remote_senders;
   for (const auto& [from, to] : graph.edges()) {
     if (!placement.hosts(to)) continue;
@@ -66,7 +68,7 @@ int64_t least_host_vectors(const Case& each, const exchange::Placement& placemen
     else if (!placement.hosts(from)) remote_senders.insert(from);
   }
   const bool reads_in_place = !each.is_baseline() && exchange::uses_arena(each.transport);
-  const bool copies_vectors = !reads_in_place && !has_codec && each.operation != "all_reduce";
+  const bool copies_vectors = !reads_in_place && !has_codec && !is_all_reduce(each.operation);
   return vectors + (copies_vectors ? std::ssize(remote_senders) : 0);
 }
 
@@ -124,11 +126,11 @@ std::vector<Case> cases_of(const Axes& axes) {
           for (const std::string& transport : axes.transports)
             for (const std::string& operation : axes.operations)
               for (const int64_t size : sizes) {
-                const Case each{operation == "all_reduce" ? "complete" : topology, workers, ranks, memory, transport, operation, size};
+                const Case each{is_all_reduce(operation) ? "complete" : topology, workers, ranks, memory, transport, operation, size};
                 if (std::ranges::find(cases, each.name(), &Case::name) == cases.end()) cases.push_back(each);
               }
   // Keep the rows of one heading together.
-  std::stable_partition(cases.begin(), cases.end(), [](const Case& each) { return each.operation != "all_reduce"; });
+  std::stable_partition(cases.begin(), cases.end(), [](const Case& each) { return !is_all_reduce(each.operation); });
   return cases;
 }
 

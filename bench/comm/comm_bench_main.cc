@@ -109,8 +109,8 @@ std::vector<Case> standard_cases(int ranks) {
   parts[2].transports = {kBaseline};
   parts[3].topologies = {"binary_tree"}, parts[3].operations = {"gossip", "relay_sum"};
   parts[4].topologies = {"exponential", "complete"};
-  parts[5].operations = {"all_reduce"};
-  parts[6].transports = {"mpi"};
+  parts[5].operations = {"all_reduce", "all_reduce_library"};
+  parts[6].transports = {"neighbours", "mpi"};
   parts[6].operations = {"exchange", kOverlap};
   std::vector<Case> cases;
   for (Axes& part : parts) {

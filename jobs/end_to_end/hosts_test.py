@@ -84,7 +84,16 @@ class SameBits(HostsTest):
                 out = self.folder / f"{name}.h5"
                 self.finish(self.start(SMALL | WIDE | scheme, 5, out, launcher=launcher))
                 self.assertEqual(environment_of(out)["placement"], "host1: 0-1, host2: 2-3, host3: 4")
+                self.assertIn("MPI neighbour collectives between hosts", environment_of(out)["exchange"])
                 self.assert_bits_of_one_host(out, WIDE | scheme)
+
+    def test_an_all_reduce_of_many_workers_sends_at_most_two_vectors_a_rank(self):
+        changes, out = WIDE | SCHEMES["all_reduce"], self.folder / "running_sum.h5"
+        self.finish(self.start_on(self.make_hosts(3), SMALL | changes, out))
+        with h5py.File(out, "r") as file:
+            vector_bytes = 4 * int(file["model"].attrs["vector_length"])
+            self.assertLessEqual(file["wire_bytes"][-1].sum() / file["step"][-1], 3 * 2 * vector_bytes)
+        self.assert_bits_of_one_host(out, changes)
 
 
 class Faults(HostsTest):

@@ -65,7 +65,7 @@ class GpuDayTest(FolderTest):
     def test_only_unfinished_commands_get_the_time_that_is_left_over(self):
         self.program("mpirun", f'[ ! -e "$GPU_DAY_BUILD/child" ] || exit 0; {HANG}')
         self.program("train", "echo trained")
-        self.assertRegex(self.day(0, "--seconds", "24", "--phases", "train,tests"), r"\ntrain +PASSED .* 5 passed \(second try\)\n")
+        self.assertRegex(self.day(0, "--seconds", "24", "--phases", "train,tests"), r"\ntrain +PASSED .* 6 passed \(second try\)\n")
         self.assertEqual((self.out / "train.txt").read_text().count("trained"), 2)
 
     def test_a_crash_shows_its_last_lines_and_is_not_repeated(self):
