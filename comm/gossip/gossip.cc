@@ -33,32 +33,34 @@ void Gossip<T>::open_channels() {
     const int64_t length = exchange::lane_length(count_, lane, lanes);
     channels_.push_back(
         exchange_.open({.name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true}));
-    for (int i = 0; packs() && i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory(), length);
+    for (int i = 0; i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory());
   }
   if (!number_ || number_channel_ >= 0) return;
   REQUIRE(lanes == 1, "push-sum needs a topology with one lane, but {} has {}", exchange_.topology().name, lanes);
   number_channel_ = exchange_.open({.name = "gossip number", .element_bytes = sizeof(double), .bound = 1, .location = Location::host});
 }
 
+/// Lanes are strided, but messages to other ranks must be contiguous, so those are packed. Local receivers read the source itself, and the
+/// exchange only counts their bytes.
 template <class T>
-Buffer<T>& Gossip<T>::packed(int vector, int lane, int worker) {
-  const exchange::Placement& placement = exchange_.placement();
-  return packed_[at(vector, lane) * static_cast<std::size_t>(placement.local()) + static_cast<std::size_t>(worker - placement.first())];
-}
-
-template <class T>
-void Gossip<T>::pack(bool with_remote_receivers) {
-  if (!packs()) return;
+void Gossip<T>::post_vectors() {
   const int lanes = exchange_.topology().lanes;
   const exchange::Placement& placement = exchange_.placement();
-  for (int i = placement.first(); i < placement.last(); ++i) {
-    if (exchange_.crosses(phase_, i) != with_remote_receivers) continue;
-    for (int v = 0; v < std::ssize(vectors_); ++v)
-      for (int lane = 0; lane < lanes; ++lane) {
-        const mix::Input<T> input{vectors_[static_cast<std::size_t>(v)].source(i) + lane, lanes, T(1)};
-        mix::mix<T>(exchange_.memory(), {&input, 1}, packed(v, lane, i).size(), packed(v, lane, i).data(), 1);
+  auto packed = packed_.begin();
+  for (int v = 0; v < std::ssize(vectors_); ++v)
+    for (int lane = 0; lane < lanes; ++lane)
+      for (int i = placement.first(); i < placement.last(); ++i, ++packed) {
+        const int64_t length = exchange::lane_length(count_, lane, lanes);
+        const T* message = vectors_[static_cast<std::size_t>(v)].source(i) + lane;
+        const auto is_remote = [&](int to) { return !placement.hosts(to); };
+        if (lanes > 1 && std::ranges::any_of(exchange_.topology().graph(phase_, lane).out(i), is_remote)) {
+          const mix::Input<T> strided{message, lanes, T(1)};
+          sums_.add({{&strided, 1}, length, packed->at_least(length), 1});
+          message = packed->data();
+        }
+        exchange_.post(channels_[at(v, lane)], i, {message, length});
       }
-  }
+  sums_.form();
 }
 
 template <class T>
@@ -67,15 +69,8 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   vectors_ = std::move(vectors);
   number_ = std::move(number);
   open_channels();
-  const int lanes = exchange_.topology().lanes;
+  post_vectors();
   const exchange::Placement& placement = exchange_.placement();
-  pack(/*with_remote_receivers=*/true);
-  for (int v = 0; v < std::ssize(vectors_); ++v)
-    for (int lane = 0; lane < lanes; ++lane)
-      for (int i = placement.first(); i < placement.last(); ++i)
-        exchange_.post(channels_[at(v, lane)], i,
-                       {packs() ? packed(v, lane, i).data() : vectors_[static_cast<std::size_t>(v)].source(i),
-                        exchange::lane_length(count_, lane, lanes)});
   std::vector<int> channels(channels_.begin(), channels_.begin() + static_cast<std::ptrdiff_t>(at(static_cast<int>(vectors_.size()), 0)));
   for (int i = placement.first(); number_ && i < placement.last(); ++i) exchange_.post(number_channel_, i, {number_(i), 1});
   if (number_) channels.push_back(number_channel_);
@@ -103,32 +98,33 @@ const topology::MixingRow& Gossip<T>::row(int lane, int i) {
   return arrived_;
 }
 
-/// Mixes elements [begin, end) of each lane.
+/// Returns a lane of worker `from`'s vector as local worker `to` sees it, from element `begin` of the lane on.
+template <class T>
+mix::Input<T> Gossip<T>::input(int vector, int lane, int from, int to, int64_t begin, T weight) const {
+  const int lanes = exchange_.topology().lanes;
+  if (exchange_.placement().hosts(from))
+    return {vectors_[static_cast<std::size_t>(vector)].source(from) + lane + begin * lanes, lanes, weight};
+  return {exchange_.received(channels_[at(vector, lane)], from, to).template as<T>() + begin, 1, weight};
+}
+
+/// Mixes elements [begin, end) of each lane. The lanes of a destination follow each other, so that it is written in one pass.
 template <class T>
 void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   const int lanes = exchange_.topology().lanes;
   const exchange::Placement& placement = exchange_.placement();
   std::vector<mix::Input<T>> inputs;
-  for (int lane = 0; lane < lanes; ++lane) {
-    const int64_t length = std::min(end, exchange::lane_length(count_, lane, lanes)) - begin;
-    if (length <= 0) continue;
-    mix::Sums<T> sums(exchange_.memory(), length, lanes);
-    for (int i = placement.first(); i < placement.last(); ++i) {
-      const topology::MixingRow& weights = row(lane, i);
-      for (int v = 0; v < std::ssize(vectors_); ++v) {
-        const auto& [source, destination] = vectors_[static_cast<std::size_t>(v)];
+  for (int i = placement.first(); i < placement.last(); ++i)
+    for (int v = 0; v < std::ssize(vectors_); ++v)
+      for (int lane = 0; lane < lanes; ++lane) {
+        const int64_t length = std::min(end, exchange::lane_length(count_, lane, lanes)) - begin;
+        if (length <= 0) continue;
+        const topology::MixingRow& weights = row(lane, i);
         inputs.clear();
-        for (std::size_t k = 0; k < weights.worker.size(); ++k) {
-          const int j = weights.worker[k];
-          const auto weight = static_cast<T>(weights.weight[k]);
-          if (j == i) inputs.push_back({source(i) + lane + begin * lanes, lanes, weight});
-          else inputs.push_back({exchange_.received(channels_[at(v, lane)], j, i).template as<T>() + begin, 1, weight});
-        }
-        sums.add(inputs, destination(i) + lane + begin * lanes);
+        for (std::size_t k = 0; k < weights.worker.size(); ++k)
+          inputs.push_back(input(v, lane, weights.worker[k], i, begin, static_cast<T>(weights.weight[k])));
+        sums_.add({inputs, length, vectors_[static_cast<std::size_t>(v)].destination(i) + lane + begin * lanes, lanes});
       }
-    }
-    sums.form();
-  }
+  sums_.form();
 }
 
 template <class T>
@@ -152,7 +148,6 @@ void Gossip<T>::end() {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     action();
   };
-  if (packs()) timed([&] { pack(/*with_remote_receivers=*/false); });
   for (int64_t begin = 0; begin < count_;) {  // mix each piece as it arrives
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     timed([&] { mix_vectors(begin, end); });

@@ -48,25 +48,25 @@ class Gossip {
  private:
   void begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number);
   void end();
-  bool packs() const { return exchange_.topology().lanes > 1; }  // lanes are strided, but messages must be contiguous
   void open_channels();
   std::size_t at(int vector, int lane) const { return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane); }
-  Buffer<T>& packed(int vector, int lane, int worker);
-  void pack(bool with_remote_receivers);
+  void post_vectors();
   const topology::MixingRow& row(int lane, int worker);
+  mix::Input<T> input(int vector, int lane, int from, int to, int64_t begin, T weight) const;
   void mix_vectors(int64_t begin, int64_t end);
   void mix_numbers();
 
   exchange::Exchange& exchange_;
   int64_t count_, length_;
   std::vector<int> channels_;                    // [vector][lane], opened on demand
-  std::vector<Buffer<T>> packed_;                // [vector][lane][local worker], only with several lanes
+  std::vector<Buffer<T>> packed_;                // [vector][lane][local worker], allocated on demand
   std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane]
   int64_t phase_ = 0;                            // this and the next two describe the current round
   std::vector<Averaged<T>> vectors_;
   exchange::VectorOf<double> number_;
-  int number_channel_ = -1;      // opened on demand
-  topology::MixingRow arrived_;  // the result of row() after message loss
+  int number_channel_ = -1;                // opened on demand
+  topology::MixingRow arrived_;            // the result of row() after message loss
+  mix::Sums<T> sums_{exchange_.memory()};  // empty between calls; a member, so that short rounds need not allocate
 };
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.

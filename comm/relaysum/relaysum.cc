@@ -1,4 +1,4 @@
-// One round of RelaySum. form_messages() and form_counts() compute what each worker sends, and mix() averages what it receives.
+// One round of RelaySum. add_messages() and form_counts() compute what each worker sends, and add_averages() averages what it receives.
 #include "comm/relaysum/relaysum.h"
 
 #include <fmt/format.h>
@@ -84,7 +84,8 @@ void RelaySum<T>::begin(exchange::VectorOf<const T> source) {
   {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     form_counts();
-    form_messages(/*with_remote_receivers=*/true);
+    add_messages(/*to_other_ranks=*/true, 0, lanes_[0].length);
+    sums_.form();
   }
   post(round);
   exchange_.state().template global<int64_t>(rounds_)[1] = exchange_.rounds();
@@ -109,40 +110,46 @@ void RelaySum<T>::form_counts() {
   }
 }
 
-/// Computes m_ij: worker i's own value plus the messages of the previous round from all neighbours except j.
+/// Adds elements [begin, end) of each m_ij to the sums: worker i's own value plus the messages of the previous round from all neighbours
+/// except j. Takes either the messages to other ranks, or those within this one.
 template <class T>
-void RelaySum<T>::form_messages(bool with_remote_receivers) {
-  const int64_t round = rounds();
+void RelaySum<T>::add_messages(bool to_other_ranks, int64_t begin, int64_t end) {
+  const exchange::Placement& placement = exchange_.placement();
+  const int64_t round = rounds(), stride = exchange_.topology().lanes;
   std::vector<mix::Input<T>> inputs;
   for (int id = 0; id < std::ssize(lanes_); ++id) {
     const Lane& lane = lanes_[static_cast<std::size_t>(id)];
-    mix::Sums<T> messages(exchange_.memory(), lane.length, 1);
+    const int64_t length = std::min(end, lane.length) - begin;
+    if (length <= 0) continue;
     for (const auto& [i, j] : lane.tree->edges()) {
-      if (!exchange_.placement().hosts(i) || exchange_.crosses(0, i) != with_remote_receivers) continue;
-      inputs.assign(1, {source_(i) + id, exchange_.topology().lanes, T(1)});
+      if (!placement.hosts(i) || placement.hosts(j) == to_other_ranks) continue;
+      inputs.assign(1, {source_(i) + id + begin * stride, stride, T(1)});
       for (const int k : lane.tree->in(i)) {
         if (k == j || round == 0) continue;
         const exchange::Slice message = exchange_.received(generation(id, round - 1).message_channel, k, i);
-        if (!message.lost()) inputs.push_back({message.as<T>(), 1, T(1)});
+        if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, T(1)});
       }
-      messages.add(inputs, exchange_.state().template edge<T>(generation(id, round).messages, i, j).data());
+      T* const out = exchange_.state().template edge<T>(generation(id, round).messages, i, j).data();
+      sums_.add({inputs, length, out + begin, 1}, /*is_read_again=*/!to_other_ranks);
     }
-    messages.form();
   }
 }
 
+/// The host forms the messages within this rank together with the averages, which then find them and the sources in the cache. A device
+/// forms them first, while the other messages travel.
 template <class T>
 void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
-  {
+  const bool on_device = exchange_.memory().on_device();
+  if (on_device) {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
-    form_messages(/*with_remote_receivers=*/false);
+    add_messages(/*to_other_ranks=*/false, 0, lanes_[0].length);
   }
-  int64_t longest = 0;
-  for (const Lane& lane : lanes_) longest = std::max(longest, lane.length);
-  for (int64_t begin = 0; begin < longest;) {  // mix each piece as it arrives
+  for (int64_t begin = 0; begin < lanes_[0].length;) {  // mix each piece as it arrives; the first lane is the longest
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
-    for (int id = 0; id < std::ssize(lanes_); ++id) mix(id, begin, end, destination, reference);
+    if (!on_device) add_messages(/*to_other_ranks=*/false, begin, end);
+    add_averages(begin, end, destination, reference);
+    sums_.form();
     begin = end;
   }
   exchange_.end();
@@ -152,26 +159,30 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
   ++exchange_.state().template global<int64_t>(rounds_)[0];
 }
 
-/// Computes x_i of every local worker, for elements [begin, end) of a lane.
+/// Adds x_i of every local worker to the sums, for elements [begin, end) of each lane. The lanes of a destination follow each other, so
+/// that it is written in one pass.
 template <class T>
-void RelaySum<T>::mix(int id, int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
-                      const exchange::VectorOf<const T>& reference) {
+void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
+                               const exchange::VectorOf<const T>& reference) {
   const exchange::Placement& placement = exchange_.placement();
-  const Lane& lane = lanes_[static_cast<std::size_t>(id)];
-  const int64_t stride = exchange_.topology().lanes, length = std::min(end, lane.length) - begin, offset = id + begin * stride;
+  const int64_t round = rounds(), stride = exchange_.topology().lanes;
   std::vector<mix::Input<T>> inputs;
-  for (int i = placement.first(); i < placement.last() && length > 0; ++i) {
-    const int64_t count = count_of(i, id, rounds()), all = reference ? placement.workers() : count;
-    const T share = T(1) / static_cast<T>(all);
-    inputs.assign(1, {source_(i) + offset, stride, share});
-    for (const int j : lane.tree->in(i)) {
-      const exchange::Slice message = exchange_.received(generation(id, rounds()).message_channel, j, i);
-      if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, share});
+  for (int i = placement.first(); i < placement.last(); ++i)
+    for (int id = 0; id < std::ssize(lanes_); ++id) {
+      const Lane& lane = lanes_[static_cast<std::size_t>(id)];
+      const int64_t length = std::min(end, lane.length) - begin, offset = id + begin * stride;
+      if (length <= 0) continue;
+      const int64_t count = count_of(i, id, round), all = reference ? placement.workers() : count;
+      const T share = T(1) / static_cast<T>(all);
+      inputs.assign(1, {source_(i) + offset, stride, share});
+      for (const int j : lane.tree->in(i)) {
+        const exchange::Slice message = exchange_.received(generation(id, round).message_channel, j, i);
+        if (!message.lost()) inputs.push_back({message.as<T>() + begin, 1, share});
+      }
+      if (const T* const missing = count < all ? reference(i) : nullptr)
+        inputs.push_back({missing + offset, stride, static_cast<T>(all - count) / static_cast<T>(all)});
+      sums_.add({inputs, length, destination(i) + offset, stride});
     }
-    if (const T* const missing = count < all ? reference(i) : nullptr)
-      inputs.push_back({missing + offset, stride, static_cast<T>(all - count) / static_cast<T>(all)});
-    mix::mix<T>(exchange_.memory(), inputs, length, destination(i) + offset, stride);
-  }
 }
 
 template <class T>

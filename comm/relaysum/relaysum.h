@@ -16,6 +16,7 @@
 
 #include "comm/exchange/exchange.h"
 #include "comm/exchange/worker_vectors.h"
+#include "kernels/mix/mix.h"
 
 namespace skewbench::relaysum {
 
@@ -58,15 +59,16 @@ class RelaySum {
   const Generation& generation(int lane, int64_t round) const { return lanes_[static_cast<std::size_t>(lane)].generations[round % 2]; }
   void post(int64_t round);
   void form_counts();
-  void form_messages(bool with_remote_receivers);
-  void mix(int lane, int64_t begin, int64_t end, const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
+  void add_messages(bool to_other_ranks, int64_t begin, int64_t end);
+  void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
   int64_t count_of(int worker, int lane, int64_t round) const;
   std::vector<int> channels(int64_t round) const;
 
   exchange::Exchange& exchange_;
   std::vector<Lane> lanes_;
-  int rounds_;                          // state handle: {completed rounds, the exchange's number for the last round}
-  exchange::VectorOf<const T> source_;  // of the current round
+  int rounds_;                             // state handle: {completed rounds, the exchange's number for the last round}
+  exchange::VectorOf<const T> source_;     // of the current round
+  mix::Sums<T> sums_{exchange_.memory()};  // empty between calls
 };
 
 /// The same recursion for all workers in one process.

@@ -7,6 +7,7 @@
 #include <gtest/gtest.h>
 
 #include <limits>
+#include <utility>
 
 #include "comm/exchange/test_world.h"
 #include "comm/scheme_test_vectors.h"
@@ -54,6 +55,24 @@ TEST(RelaySum, FloatMatchesTheReferenceBitwise) { expect_same_bits<float>(0, tru
 TEST(RelaySum, DoubleMatchesTheReferenceBitwise) { expect_same_bits<double>(0, true); }
 TEST(RelaySum, LostMessagesAreForgottenWithTheirCounts) { expect_same_bits<double>(0.2, true); }
 TEST(RelaySum, DividesByTheCountWithoutAReference) { expect_same_bits<float>(0.2, false); }
+
+// Long vectors bypass the caches, and are mixed piece by piece as they arrive. The odd length makes one lane shorter.
+TEST(RelaySum, LongVectorsOnTwoTreesMatchTheReferenceBitwise) {
+  constexpr int64_t kCount = 140001;
+  const int64_t usual_piece = std::exchange(exchange::piece_bytes(), 1 << 16);
+  exchange::TestWorld world(exchange::TestTopology{"double_binary_trees", 8});
+  RelaySum<float> relaysum(world.exchange, kCount);
+  RelaySumReference<float> one_process(world.topology);
+  auto value = random_vectors<float>(8, 0, kCount), got = value, want = value;
+  for (int round = 0; round < 3; ++round) {
+    const auto last_average = want;
+    one_process.step(value, last_average, want);
+    relaysum.run(by_worker(value), by_worker(got), by_worker(got));
+    expect_local_bits(world.placement, got, want, fmt::format("round {}", round));
+    std::rotate(value.begin(), value.begin() + 1, value.end());
+  }
+  exchange::piece_bytes() = usual_piece;
+}
 
 // With values that never change, x_i is the exact mean of all of them from step diameter - 1 on, and the reference
 // vector has left the sum. Small integers and n a power of two: every sum and quotient is exact.

@@ -7,7 +7,6 @@
 
 #include <cstdint>
 #include <span>
-#include <utility>
 #include <vector>
 
 #include "kernels/device/memory.h"
@@ -42,38 +41,43 @@ void run_ref(const Mix<T>&);
 template <class T>
 void run_host(const Mix<T>&);
 
-/// One of several sums of equal length.
+/// One of several sums that are computed together.
 template <class T>
 struct Sum {
-  std::span<const Input<T>> inputs;
-  T* out;  ///< may be an input of this sum, not of any other
+  Mix<T> mix;
+  bool is_read_again = false;  ///< whether `out` is an input of later sums; its stride must then be 1
 };
 
-/// Computes several sums in cache-sized blocks, so an input that they share is read from memory once.
+/// Computes several sums in cache-sized blocks, so an input that they share is read from memory once. Elements that one sum writes must not
+/// be touched by another, except as `is_read_again` allows. If two consecutive sums fill the even and the odd elements of a vector, it is
+/// written in one pass. Throws like check().
 template <class T>
-void mix_host(std::span<const Sum<T>> sums, int64_t count, int64_t out_stride);
+void mix_host(std::span<const Sum<T>> sums);
 
 /// Runs Mix on vectors in `memory`. Does nothing if count is 0.
 template <class T>
 void mix(Memory memory, std::span<const Input<T>> inputs, int64_t count, T* out, int64_t out_stride);
 
-/// Collects sums of equal length for mix_host(), because neighbours share inputs. On a device each sum is launched immediately.
+/// Collects sums for mix_host(), because neighbours share inputs. On a device each sum is launched immediately.
 template <class T>
 class Sums {
  public:
-  Sums(Memory memory, int64_t count, int64_t out_stride) : memory_(memory), count_(count), out_stride_(out_stride) {}
+  explicit Sums(Memory memory) : memory_(memory) {}
 
-  /// `out` may be one of these inputs, not one of another sum. It is written by form() at the latest.
-  void add(std::span<const Input<T>> inputs, T* out) {
-    if (memory_.on_device()) return mix<T>(memory_, inputs, count_, out, out_stride_);
-    inputs_.insert(inputs_.end(), inputs.begin(), inputs.end());
-    sums_.push_back({inputs, out});  // form() points the span into inputs_, which may still reallocate
+  /// Copies the list of inputs. The output is written by form() at the latest. mix_host() says which sums may overlap.
+  void add(const Mix<T>& sum, bool is_read_again = false) {
+    if (memory_.on_device()) return mix<T>(memory_, sum.inputs, sum.count, sum.out, sum.out_stride);
+    inputs_.insert(inputs_.end(), sum.inputs.begin(), sum.inputs.end());
+    sums_.push_back({sum, is_read_again});  // form() points the span into inputs_, which may still reallocate
     if (inputs_.size() > kMostInputs) form();
   }
   void form() {
     const Input<T>* first = inputs_.data();
-    for (Sum<T>& sum : sums_) sum.inputs = {std::exchange(first, first + sum.inputs.size()), sum.inputs.size()};
-    if (!sums_.empty()) mix_host<T>(sums_, count_, out_stride_);
+    for (Sum<T>& sum : sums_) {
+      sum.mix.inputs = {first, sum.mix.inputs.size()};
+      first += sum.mix.inputs.size();
+    }
+    if (!sums_.empty()) mix_host<T>(sums_);
     sums_.clear();
     inputs_.clear();
   }
@@ -82,7 +86,6 @@ class Sums {
   static constexpr std::size_t kMostInputs = 1 << 16;  // caps the list at 1.5 MiB; a complete graph of 10,000 workers has 10^8 inputs
 
   Memory memory_;
-  int64_t count_, out_stride_;
   std::vector<Input<T>> inputs_;
   std::vector<Sum<T>> sums_;
 };

@@ -106,13 +106,13 @@ TEST(Mix, BatchedSumsEqualSeparateSums) {
   for (uint32_t k = 0; k < 5; ++k) data.push_back(draw<float>(2 * count, k));
   for (const int64_t out_stride : {1, 2}) {
     std::vector<std::vector<float>> want(5, std::vector<float>(static_cast<std::size_t>(2 * count))), got = want;
-    Sums<float> sums(Memory(), count, out_stride);
+    Sums<float> sums{Memory()};
     for (std::size_t i = 0; i < 5; ++i) {
       std::vector<Input<float>> inputs;
       for (std::size_t k = 0; k <= i; ++k)
         inputs.push_back({data[(i + k) % 5].data(), 1 + static_cast<int64_t>(k % 2), 0.1f * static_cast<float>(i + k + 1)});
       run_ref(Mix<float>{inputs, count, want[i].data(), out_stride});
-      sums.add(inputs, got[i].data());
+      sums.add({inputs, count, got[i].data(), out_stride});
     }
     sums.form();
     for (std::size_t i = 0; i < 5; ++i) EXPECT_TRUE(compare_bits(got[i], want[i]).ok) << "sum " << i << ", stride " << out_stride;
@@ -125,17 +125,54 @@ TEST(Mix, LargeBatchedSumsMatchReference) {
   constexpr std::size_t kSums = 300;
   const std::vector<double> a = draw<double>(kCount, 0), b = draw<double>(kCount, 1);
   std::vector<double> want = draw<double>(kCount * kSums, 2), got = want;  // adjacent outputs differ in alignment
-  Sums<double> sums(Memory(), kCount, 1);
+  Sums<double> sums{Memory()};
   for (std::size_t i = 0; i < kSums; ++i) {
     const auto at = static_cast<std::ptrdiff_t>(i) * kCount;
     const auto inputs = [&](double* out) {
       return std::vector<Input<double>>{{a.data(), 1, 0.1 * static_cast<double>(i)}, {out, 1, 0.3}, {b.data(), 1, 0.7}};
     };
     run_ref(Mix<double>{inputs(want.data() + at), kCount, want.data() + at, 1});
-    sums.add(inputs(got.data() + at), got.data() + at);
+    sums.add({inputs(got.data() + at), kCount, got.data() + at, 1});
   }
   sums.form();
   EXPECT_TRUE(compare_bits(got, want).ok);
+}
+
+/// RelaySum on two lanes in small: each worker forms a message for each lane, and the next worker's average reads it. The average is also
+/// updated in place.
+template <class T>
+void expect_chained_sums(std::size_t workers, int64_t count) {
+  const std::vector<T> values = draw<T>(count + static_cast<int64_t>(workers), 0);  // worker i's vector starts at element i
+  const auto run = [&](auto add, std::vector<std::vector<T>>& out) {
+    const auto message = [&](std::size_t i, int lane) { return out[workers + 2 * (i % workers) + static_cast<std::size_t>(lane)].data(); };
+    for (std::size_t i = 0; i < workers; ++i)
+      for (const int lane : {0, 1}) {
+        const Input<T> inputs[] = {{values.data() + i + lane, 2, T(0.7)}, {values.data(), 1, T(0.1)}};
+        add(Mix<T>{inputs, (count + 1 - lane) / 2, message(i, lane), 1}, true);
+      }
+    for (std::size_t i = 0; i < workers; ++i)
+      for (const int lane : {0, 1}) {
+        T* const average = out[i].data() + lane;
+        const Input<T> inputs[] = {{values.data() + i + lane, 2, T(0.3)}, {message(i + 1, lane), 1, T(0.6)}, {average, 2, T(0.2)}};
+        add(Mix<T>{inputs, (count + 1 - lane) / 2, average, 2}, false);
+      }
+  };
+  std::vector<std::vector<T>> want(3 * workers, draw<T>(count + 1, 1)), got = want;  // averages, then messages; the last element is a guard
+  Sums<T> sums{Memory()};
+  run([](const Mix<T>& sum, bool) { run_ref(sum); }, want);
+  run([&](const Mix<T>& sum, bool is_read_again) { sums.add(sum, is_read_again); }, got);
+  sums.form();
+  for (std::size_t i = 0; i < got.size(); ++i) ASSERT_TRUE(compare_bits(got[i], want[i]).ok) << "vector " << i << " of " << count;
+}
+
+TEST(Mix, SumsMayFillLanesAndReadEarlierSums) {
+  for (const int64_t count : {1, 2, 33, 2048, 2049, 4101}) {
+    expect_chained_sums<float>(3, count);
+    expect_chained_sums<double>(3, count);
+  }
+  expect_chained_sums<float>(4, 2048 * 40 + 1);  // larger than the cache, so values pass through buffers
+  expect_chained_sums<double>(4, 40002);
+  expect_chained_sums<float>(20, 20001);  // more values than buffers
 }
 
 TEST(Mix, RejectsInvalidArguments) {
@@ -147,6 +184,8 @@ TEST(Mix, RejectsInvalidArguments) {
     EXPECT_THROW(version({{&input, 1}, 1, &x, 0}), Error);
     EXPECT_THROW(version({{&flat, 1}, 1, &x, 1}), Error);
   }
+  const Sum<float> strided{{{&input, 1}, 1, &x, 2}, /*is_read_again=*/true};
+  EXPECT_THROW(mix_host<float>({&strided, 1}), Error);
 }
 
 }  // namespace
