@@ -10,6 +10,7 @@ namespace skewbench::codec {
 namespace {
 
 constexpr int64_t kHeaderWords = sizeof(Header) / 4;
+constexpr int64_t kBlockElements = 4096;  // a multiple of the 32 coordinates that the kernels decode together
 
 /// FNV-1a.
 uint32_t hash(std::string_view text) {
@@ -22,7 +23,8 @@ uint32_t hash(std::string_view text) {
 
 template <class T>
 Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, Memory memory, uint64_t seed)
-    : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), rounded_(memory), scales_(memory) {
+    : tensor_codec_(choice.make()), memory_(memory), seed_(seed), words_(kHeaderWords), decoded_(memory), rounded_(memory),
+      scales_(memory) {
   std::string sent = fmt::format("{} bytes a number", sizeof(T));
   for (const skewbench::Tensor& tensor : layout.tensors()) {
     if (tensor.offset >= exchanged) break;
@@ -34,12 +36,29 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
   }
   REQUIRE(words_ <= UINT32_MAX, "a message of {} words exceeds the limit of {}", words_, UINT32_MAX);
   header_ = {hash(choice.spelling()), hash(sent), static_cast<uint32_t>(words_), 0};
+  cut_into_blocks(exchanged);
+}
+
+/// Short tensors share a block. Long ones are cut at multiples of kBlockElements from their own beginning.
+template <class T>
+void Codec<T>::cut_into_blocks(int64_t exchanged) {
+  blocks_ = {{0, exchanged}};
+  if (memory_.on_device()) return;
+  for (const Part& part : parts_) {
+    const int64_t part_end = part.offset + part.count;
+    for (int64_t cut = part.offset; cut < part_end; cut += kBlockElements) {
+      const int64_t piece_end = std::min(cut + kBlockElements, part_end);
+      if (piece_end - blocks_.back().begin <= kBlockElements) continue;
+      blocks_.back().end = cut;
+      blocks_.push_back({cut, exchanged});
+    }
+  }
 }
 
 template <class T>
 Tensor Codec<T>::tensor(const Part& part, int64_t round, int worker) const {
   const Draws draws(seed_, static_cast<uint32_t>(worker), static_cast<uint32_t>(round), Purpose::codec, part.offset);
-  return {memory_, part.count, draws, scales_.size() > 0 ? scales_.data() + (&part - parts_.data()) : nullptr};
+  return {memory_, part.count, draws};
 }
 
 template <class T>
@@ -56,18 +75,28 @@ const float* Codec<T>::rounded(const Part& part, const T* x) {
 template <class T>
 void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) {
   REQUIRE(scales() == 0 || agreed_ == round, "worker {} encodes round {} before the workers agreed on its scales", worker, round);
+  REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales", worker, round);
   Header header = header_;
   header.round = static_cast<uint32_t>(round);
   memory_.upload(message, &header, sizeof header);
   for (const Part& part : parts_) {
     uint32_t* const to = message + part.words_before;
-    if (part.is_raw) memory_.copy(to, x + part.offset, part.count * static_cast<int64_t>(sizeof(T)));
-    else tensor_codec_->encode(tensor(part, round, worker), rounded(part, x), to);
+    if (part.is_raw) {
+      memory_.copy(to, x + part.offset, part.count * static_cast<int64_t>(sizeof(T)));
+      continue;
+    }
+    Tensor coded = tensor(part, round, worker);
+    if (scales() > 0) {
+      const std::ptrdiff_t index = &part - parts_.data();
+      coded.scale = scales_.data() + index;
+      coded.proposed = proposed_.at(worker).data() + index;
+    }
+    tensor_codec_->encode(coded, rounded(part, x), to);
   }
 }
 
 template <class T>
-void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) {
+void Codec<T>::check_header(int64_t round, std::span<const uint32_t> message) const {
   REQUIRE(std::ssize(message) == words_, "a message of {} words, but this codec and layout need {}", message.size(), words_);
   Header header;
   memory_.download(&header, message.data(), sizeof header);
@@ -75,23 +104,65 @@ void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) 
   REQUIRE(header.layout == header_.layout, "a message for another layout: {:08x}, not {:08x}", header.layout, header_.layout);
   REQUIRE(header.words == header_.words, "a damaged message: it has {} words but its header says {}", words_, header.words);
   REQUIRE(header.round == static_cast<uint32_t>(round), "a message of round {} in round {}", header.round, round);
-  for (const Part& part : parts_) {
-    const uint32_t* const from = message.data() + part.words_before;
-    if (part.is_raw) {
-      memory_.copy(out + part.offset, from, part.count * static_cast<int64_t>(sizeof(T)));
-    } else if constexpr (std::is_same_v<T, float>) {
-      tensor_codec_->decode(tensor(part, round, 0), from, out + part.offset);
-    } else {
-      tensor_codec_->decode(tensor(part, round, 0), from, rounded_.at_least(part.count));
-      std::copy_n(rounded_.data(), part.count, out + part.offset);
-    }
+}
+
+/// Decodes a range of a tensor's coordinates into out [range.size()].
+template <class T>
+void Codec<T>::decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out) {
+  const uint32_t* const from = message + part.words_before;
+  if (part.is_raw) {
+    constexpr int64_t kBytes = sizeof(T);
+    memory_.copy(out, from + range.begin * kBytes / 4, range.size() * kBytes);
+  } else if constexpr (std::is_same_v<T, float>) {
+    tensor_codec_->decode(tensor(part, round, 0), from, range, out);
+  } else {
+    tensor_codec_->decode(tensor(part, round, 0), from, range, rounded_.at_least(range.size()));
+    std::copy_n(rounded_.data(), range.size(), out);
   }
+}
+
+template <class T>
+void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) {
+  check_header(round, message);
+  for (const Part& part : parts_) decode_part(round, message.data(), part, {0, part.count}, out + part.offset);
+}
+
+template <class T>
+const T* Codec<T>::decode_block(int64_t round, std::span<const uint32_t> message, Range block) {
+  check_header(round, message);
+  T* const out = decoded_.at_least(block.size());
+  const auto ends_before = [&](const Part& part) { return part.offset + part.count <= block.begin; };
+  for (auto part = std::ranges::partition_point(parts_, ends_before); part != parts_.end() && part->offset < block.end; ++part) {
+    const int64_t begin = std::max(block.begin, part->offset), end = std::min(block.end, part->offset + part->count);
+    decode_part(round, message.data(), *part, {begin - part->offset, end - part->offset}, out + (begin - block.begin));
+    if (blocks_.size() == 1) continue;  // nothing else ever writes to its gaps
+    const int64_t gap_end = std::min(block.end, round_up(end, Layout::kTensorAlignment));
+    std::fill(out + (end - block.begin), out + (gap_end - block.begin), T(0));
+  }
+  return out;
+}
+
+template <class T>
+int64_t Codec<T>::subtract_sparse(int64_t round, const uint32_t* message, T* x) {
+  const auto factor = static_cast<T>(-weight());
+  int64_t done = 0;
+  for (const Part& part : parts_) {
+    if (part.is_raw || memory_.on_device()) break;
+    const std::optional<Entries> entries = tensor_codec_->entries(tensor(part, round, 0), message + part.words_before);
+    if (!entries) break;
+    for (int64_t j = 0; j < entries->count; ++j) {
+      T& element = x[part.offset + entries->indices[j]];
+      element = std::fma(factor, static_cast<T>(entries->values[j]), element);
+    }
+    done = round_up(part.offset + part.count, Layout::kTensorAlignment);
+  }
+  return done;
 }
 
 template <class T>
 void Codec<T>::propose(int64_t round, int worker, const T* x, std::span<float> scales) {
   REQUIRE(std::ssize(scales) == this->scales(), "the buffer holds {} scales instead of {}", scales.size(), this->scales());
-  float* const own = scales_.at_least(coded_);
+  float* const own = proposed_.try_emplace(worker, memory_, coded_).first->second.data();
   for (int64_t p = 0; p < coded_; ++p) {
     const Part& part = parts_[static_cast<std::size_t>(p)];
     tensor_codec_->scale(tensor(part, round, worker), rounded(part, x), own + p);

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <span>
 #include <vector>
@@ -41,8 +42,17 @@ class Codec {
   /// header synchronises with the host.
   void decode(int64_t round, std::span<const uint32_t> message, T* out);
 
+  /// Consecutive ranges that cover the exchanged elements. On the host each fits in the first-level cache. A device has only one.
+  const std::vector<Range>& blocks() const { return blocks_; }
+  /// Like decode(), for one of blocks(). Returns block.size() values with zeros in the gaps, which are valid until the next call.
+  const T* decode_block(int64_t round, std::span<const uint32_t> message, Range block);
+
+  /// x -= weight() * the decoded message for the leading sparse tensors, without a pass over their zeros: x - 0 has the bits of x. Returns
+  /// the offset after them, which is 0 for dense codecs and on a device. The message must come from encode() in the same round.
+  int64_t subtract_sparse(int64_t round, const uint32_t* message, T* x);
+
   /// The number of scales that workers share, or 0. If there are any, call propose() for each worker and then agree() with all proposals,
-  /// [worker][scales()], before encode().
+  /// [worker][scales()], before encode() with the same x.
   int64_t scales() const { return tensor_codec_ && tensor_codec_->has_shared_scale() ? coded_ : 0; }
   void propose(int64_t round, int worker, const T* x, std::span<float> scales);
   void agree(int64_t round, std::span<const float> proposals);
@@ -54,16 +64,22 @@ class Codec {
   };
   Tensor tensor(const Part& part, int64_t round, int worker) const;
   const float* rounded(const Part& part, const T* x);
+  void cut_into_blocks(int64_t exchanged);
+  void check_header(int64_t round, std::span<const uint32_t> message) const;
+  void decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out);
 
   std::unique_ptr<TensorCodec> tensor_codec_;
   Memory memory_;
   uint64_t seed_;
   int64_t words_, coded_ = 0;  // coded_: the number of leading tensors that are compressed
   std::vector<Part> parts_;
+  std::vector<Range> blocks_;
   Header header_;
-  Buffer<float> rounded_;  // a tensor of doubles, rounded to float
-  Buffer<float> scales_;   // the shared scales
-  int64_t agreed_ = -1;    // the round that they belong to
+  Buffer<T> decoded_;                      // the result of decode_block()
+  Buffer<float> rounded_;                  // a tensor of doubles, rounded to float
+  Buffer<float> scales_;                   // the shared scales
+  int64_t agreed_ = -1;                    // the round that they belong to
+  std::map<int, Buffer<float>> proposed_;  // by worker: its own scales
 };
 
 }  // namespace skewbench::codec

@@ -187,6 +187,44 @@ TEST(Codec, DecodesWhereTheLayoutHasTensorsAndNowhereElse) {
   }
 }
 
+/// Blocks cut the long tensors, also within buckets, and join the short ones across their gaps.
+template <class T>
+void expect_blocks_equal_the_whole(const char* choice) {
+  SCOPED_TRACE(choice);
+  Layout layout;
+  layout.add("short", TensorKind::bias, 3, 1);
+  layout.add("long", TensorKind::weight, 1, 2 * 4096 + 33);
+  layout.add("bias", TensorKind::bias, 17, 1);
+  layout.add("mean", TensorKind::running_statistic, 5, 1);
+  layout.add("variance", TensorKind::running_statistic, 4096 + 5, 1);
+  Coded<T> coded(choice, layout, layout.size());
+  const auto message = coded.encode(3, 1);
+  AlignedVector<T> whole(static_cast<std::size_t>(layout.size())), joined;
+  coded.codec.decode(3, message, whole.data());
+  ASSERT_EQ(coded.codec.blocks().size(), 6u);
+  for (const Range block : coded.codec.blocks()) {
+    const T* const decoded = coded.codec.decode_block(3, message, block);
+    joined.insert(joined.end(), decoded, decoded + block.size());
+  }
+  EXPECT_TRUE(compare_bits(joined, whole).ok);
+
+  AlignedVector<T> got = test_arrays::normals<T>(layout.size(), 7), want = got;
+  const int64_t done = coded.codec.subtract_sparse(3, message.data(), got.data());
+  const bool is_sparse = std::string_view(choice).find("_k") != std::string_view::npos;
+  EXPECT_EQ(done, is_sparse ? layout.statistics_begin() : 0);
+  for (std::size_t e = 0; e < static_cast<std::size_t>(done); ++e) want[e] -= whole[e];
+  EXPECT_TRUE(compare_bits(got, want).ok);
+}
+
+TEST(Codec, BlocksAndSubtractionMatchTheWholeVector) {
+  for (const Description& codec : list_codecs()) {
+    expect_blocks_equal_the_whole<float>(codec.name.c_str());
+    expect_blocks_equal_the_whole<double>(codec.name.c_str());
+  }
+  expect_blocks_equal_the_whole<float>("qsgd:bucket=96,levels=300,estimate=contractive");
+  expect_blocks_equal_the_whole<float>("top_k:share=1");
+}
+
 TEST(Codec, ADamagedOrForeignMessageIsRejected) {
   const Layout layout = example();
   Layout other = example();
@@ -230,6 +268,8 @@ TEST(Codec, ScalesAreAgreedOnBeforeTheyAreUsed) {
   std::vector<uint32_t> message(static_cast<std::size_t>(coded.codec.words()));
   EXPECT_EQ(refusal([&] { coded.codec.encode(1, 2, coded.x[2].data(), message.data()); }),
             "worker 2 encodes round 1 before the workers agreed on its scales");
+  EXPECT_EQ(refusal([&] { coded.codec.encode(0, kWorkers, coded.x[2].data(), message.data()); }),
+            "worker 3 encodes round 0 without having proposed its scales");
   coded.x[1][3] = std::nanf("");  // one diverged worker must affect every worker's message
   const auto diverged = coded.encode(1, 0);
   std::vector<float> out(static_cast<std::size_t>(layout.size()));

@@ -7,6 +7,7 @@
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "kernels/device/queue.h"
+#include "kernels/quantize/ranges.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"
 #include "kernels/quantize/ternary.h"
@@ -21,6 +22,12 @@ const Parameter kUnbiased = {"estimate", "unbiased", "unbiased | contractive",
 
 void require(const std::string& objection, const char* codec) { REQUIRE(objection.empty(), "codec {}: {}", codec, objection); }
 
+template <class Arguments>
+void run_decoder(Memory memory, const Arguments& arguments, Range range) {
+  if (memory.on_device()) device::run(memory, arguments);
+  else decode_range(arguments, range.begin, range.end);
+}
+
 class QsgdCodec : public TensorCodec {
  public:
   explicit QsgdCodec(const Parameters& p)
@@ -32,8 +39,8 @@ class QsgdCodec : public TensorCodec {
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     device::run(t.memory, QsgdEncode{problem(t.count), t.draws, x, message});
   }
-  void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    device::run(t.memory, QsgdDecode{problem(t.count), message, out, false});
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
+    run_decoder(t.memory, QsgdDecode{problem(t.count), message, out, false}, range);
   }
 
   bool is_contractive() const override { return is_contractive_; }
@@ -57,12 +64,10 @@ class TernaryCodec : public TensorCodec {
   explicit TernaryCodec(const Parameters& p) : clip_(static_cast<float>(p.number("clip"))) { require(why_not(problem(1)), "ternary"); }
   int64_t words(int64_t count) const override { return problem(count).message_words(); }
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
-    if (limit_.size() == 0) limit_ = Buffer<float>(t.memory, 1);
-    scale(t, x, limit_.data());
-    device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, limit_.data(), t.scale, message});
+    device::run(t.memory, TernaryEncode{problem(t.count), t.draws, x, t.proposed, t.scale, message});
   }
-  void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    device::run(t.memory, QsgdDecode{problem(t.count).message(), message, out, false});
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
+    run_decoder(t.memory, QsgdDecode{problem(t.count).message(), message, out, false}, range);
   }
   bool is_contractive() const override { return false; }
   bool has_shared_scale() const override { return true; }
@@ -71,7 +76,6 @@ class TernaryCodec : public TensorCodec {
  private:
   Ternary problem(int64_t count) const { return {count, clip_}; }
   float clip_;
-  Buffer<float> limit_;  // this worker's own scale
 };
 
 class SignCodec : public TensorCodec {
@@ -81,8 +85,8 @@ class SignCodec : public TensorCodec {
   void encode(const Tensor& t, const float* x, uint32_t* message) override {
     device::run(t.memory, ScaledSignEncode{{t.count}, x, nullptr, message});
   }
-  void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    device::run(t.memory, ScaledSignDecode{{t.count}, message, out, false});
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
+    run_decoder(t.memory, ScaledSignDecode{{t.count}, message, out, false}, range);
   }
 };
 
@@ -101,9 +105,14 @@ class TopKCodec : public TensorCodec {
     device::run(t.memory, TopK{problem, x, indices});
     device::run(t.memory, Gather{problem, indices, x, 1, values(message)});
   }
-  void decode(const Tensor& t, const uint32_t* message, float* out) override {
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
     const Sparse problem = part(share_, t.count);
-    device::run(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false});
+    run_decoder(t.memory, Scatter<float>{problem, reinterpret_cast<const int32_t*>(message + problem.k), values(message), out, false},
+                range);
+  }
+  std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
+    const int64_t k = part(share_, t.count).k;
+    return Entries{reinterpret_cast<const int32_t*>(message + k), values(message), k};
   }
 
  private:
@@ -120,8 +129,11 @@ class RandomKCodec : public TensorCodec {
     const double factor = is_contractive_ ? 1 : double(problem.count) / double(problem.k);
     device::run(t.memory, Gather{problem, indices(t), x, static_cast<float>(factor), values(message)});
   }
-  void decode(const Tensor& t, const uint32_t* message, float* out) override {
-    device::run(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false});
+  void decode(const Tensor& t, const uint32_t* message, Range range, float* out) override {
+    run_decoder(t.memory, Scatter<float>{part(share_, t.count), indices(t), values(message), out, false}, range);
+  }
+  std::optional<Entries> entries(const Tensor& t, const uint32_t* message) override {
+    return Entries{indices(t), values(message), part(share_, t.count).k};
   }
   bool is_contractive() const override { return is_contractive_; }
 

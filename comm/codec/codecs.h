@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,10 +15,24 @@ namespace skewbench::codec {
 
 /// One tensor of a worker's vector in one round.
 struct Tensor {
-  Memory memory;                 ///< where all pointers point
-  int64_t count;                 ///< coordinates
-  Draws draws;                   ///< the random numbers of this worker, round and tensor
-  const float* scale = nullptr;  ///< the shared scale, if the codec has one
+  Memory memory;                    ///< where all pointers point
+  int64_t count;                    ///< coordinates
+  Draws draws;                      ///< the random numbers of this worker, round and tensor
+  const float* scale = nullptr;     ///< the shared scale, if the codec has one
+  const float* proposed = nullptr;  ///< this worker's proposal for it
+};
+
+/// Elements [begin, end) of a tensor or a vector.
+struct Range {
+  int64_t begin, end;
+  int64_t size() const { return end - begin; }
+};
+
+/// The coordinates that a sparse message holds. All others decode to zero.
+struct Entries {
+  const int32_t* indices;
+  const float* values;
+  int64_t count;
 };
 
 class TensorCodec {
@@ -26,7 +41,10 @@ class TensorCodec {
 
   virtual int64_t words(int64_t count) const = 0;  ///< encoded length of `count` coordinates, in 32-bit words
   virtual void encode(const Tensor& tensor, const float* x, uint32_t* message) = 0;
-  virtual void decode(const Tensor& tensor, const uint32_t* message, float* out) = 0;
+  /// Decodes a range of coordinates into out [range.size()]. It begins at a multiple of 32. On a device it is the whole tensor.
+  virtual void decode(const Tensor& tensor, const uint32_t* message, Range range, float* out) = 0;
+  /// The entries of a message, unchecked, if the codec is sparse.
+  virtual std::optional<Entries> entries(const Tensor&, const uint32_t*) { return std::nullopt; }
 
   /// Whether E ||C(x) - x||^2 < ||x||^2. Error feedback and choco need this to keep the accumulated error bounded.
   virtual bool is_contractive() const { return true; }

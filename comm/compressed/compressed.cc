@@ -11,8 +11,7 @@ namespace skewbench::compressed {
 template <class T>
 Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& choice, bool has_feedback, const Layout& layout,
                           int64_t exchanged, uint64_t seed, int listener)
-    : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged), listener_(listener),
-      decoded_(exchange.memory(), exchanged) {
+    : exchange_(exchange), codec_(choice, layout, exchanged, exchange.memory(), seed), exchanged_(exchanged), listener_(listener) {
   REQUIRE(exchange.topology().lanes == 1, "codec {} sends whole vectors, but {} splits them over {} graphs", choice.spelling(),
           exchange.topology().name, exchange.topology().lanes);
   channel_ = exchange.open(
@@ -22,9 +21,28 @@ Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& cho
 }
 
 template <class T>
-void Compressed<T>::combine(const T* a, double weight, const T* b, T* out) {
-  const mix::Input<T> inputs[] = {{a, 1, 1}, {b, 1, static_cast<T>(weight)}};
-  mix::mix<T>(exchange_.memory(), inputs, exchanged_, out, 1);
+std::span<uint32_t> Compressed<T>::message(int worker) {
+  Buffer<uint32_t>& words = messages_[static_cast<std::size_t>(worker - exchange_.placement().first())];
+  return {words.data(), static_cast<std::size_t>(words.size())};
+}
+
+/// out += weight * x
+template <class T>
+void Compressed<T>::add_scaled(T weight, const T* x, int64_t count, T* out) {
+  const mix::Input<T> inputs[] = {{out, 1, 1}, {x, 1, weight}};
+  mix::mix<T>(exchange_.memory(), inputs, count, out, 1);
+}
+
+/// kept -= q_i
+template <class T>
+void Compressed<T>::subtract_sent(int worker, T* kept) {
+  const int64_t done = codec_.subtract_sparse(round_, message(worker).data(), kept);
+  for (const codec::Range block : codec_.blocks()) {
+    if (block.end <= done) continue;
+    const int64_t begin = std::max(block.begin, done);
+    const T* const sent = codec_.decode_block(round_, message(worker), block) + (begin - block.begin);
+    add_scaled(static_cast<T>(-codec_.weight()), sent, block.end - begin, kept + begin);
+  }
 }
 
 template <class T>
@@ -51,44 +69,53 @@ void Compressed<T>::run(int64_t phase, const exchange::VectorOf<const T>& source
   const auto given = [&](int i) -> const T* { return kept_ < 0 ? source(i) : kept(i); };
   {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
-    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i) combine(kept(i), 1, source(i), kept(i));
+    for (int i = placement.first(); i < placement.last() && kept_ >= 0; ++i) add_scaled(1, source(i), exchanged_, kept(i));
     agree(given);
     for (int i = placement.first(); i < placement.last(); ++i) {
-      codec_.encode(round_, i, given(i), message(i));
-      exchange_.post(channel_, i, {message(i), i == listener_ ? 0 : codec_.words()});
-      if (kept_ < 0) continue;
-      codec_.decode(round_, {message(i), static_cast<std::size_t>(codec_.words())}, decoded_.data());
-      combine(kept(i), -codec_.weight(), decoded_.data(), kept(i));
+      codec_.encode(round_, i, given(i), message(i).data());
+      exchange_.post(channel_, i, {message(i).data(), i == listener_ ? 0 : codec_.words()});
+      if (kept_ >= 0) subtract_sent(i, kept(i));
     }
   }
   exchange_.run(phase, {channel_});
 }
 
-/// Decodes each message once for all its receivers on this rank.
+/// Appends what the message of worker `from` adds to the sums of worker `to`, if that is local.
+template <class T>
+void Compressed<T>::list_addends(int from, int to, const std::vector<Sum>& sums) {
+  if (!exchange_.placement().hosts(to)) return;
+  for (const auto& [weights, out] : sums) {
+    const topology::MixingRow& row = weights.rows[static_cast<std::size_t>(to)];
+    const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), from);
+    if (at == row.worker.end() || *at != from) continue;
+    const exchange::Slice slice = from == to ? exchange::Slice{message(to).data(), codec_.words()} : exchange_.received(channel_, from, to);
+    REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}", to, from);
+    const double weight = row.weight[static_cast<std::size_t>(at - row.worker.begin())] * codec_.weight();
+    addends_.push_back({from, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, static_cast<T>(weight), out(to)});
+  }
+}
+
+/// Goes through the vectors block by block, so that each sum passes through the cache once and decoded values never leave it. Each message
+/// is decoded once for all its receivers on this rank.
 template <class T>
 void Compressed<T>::add(const std::vector<Sum>& sums) {
-  const exchange::Placement& placement = exchange_.placement();
   const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
-  for (int from = 0; from < placement.workers(); ++from) {
-    bool is_decoded = false;
-    const auto add_to = [&](int i) {
-      for (const auto& [weights, out] : sums) {
-        const topology::MixingRow& row = weights.rows[static_cast<std::size_t>(i)];
-        const auto at = std::lower_bound(row.worker.begin(), row.worker.end(), from);
-        if (at == row.worker.end() || *at != from) continue;
-        const exchange::Slice slice = from == i ? exchange::Slice{message(i), codec_.words()} : exchange_.received(channel_, from, i);
-        REQUIRE(!slice.lost(), "compression does not tolerate message loss, but worker {} lost the message from worker {}", i, from);
-        if (!is_decoded) {
-          const exchange::PhaseTimer decoding(exchange_.meter(), exchange::Phase::decode);
-          codec_.decode(round_, {slice.as<uint32_t>(), static_cast<std::size_t>(slice.count)}, decoded_.data());
-        }
-        is_decoded = true;
-        combine(out(i), row.weight[static_cast<std::size_t>(at - row.worker.begin())] * codec_.weight(), decoded_.data(), out(i));
+  addends_.clear();
+  for (int from = 0; from < exchange_.placement().workers(); ++from) {
+    list_addends(from, from, sums);
+    for (const int to : exchange_.topology().graph(phase_).out(from)) list_addends(from, to, sums);
+  }
+  for (const codec::Range block : codec_.blocks()) {
+    const T* decoded = nullptr;
+    int decoded_from = -1;
+    for (const Addend& addend : addends_) {
+      if (addend.from != decoded_from) {
+        const exchange::PhaseTimer decoding(exchange_.meter(), exchange::Phase::decode);
+        decoded = codec_.decode_block(round_, addend.message, block);
+        decoded_from = addend.from;
       }
-    };
-    if (placement.hosts(from)) add_to(from);
-    for (const int to : exchange_.topology().graph(phase_).out(from))
-      if (placement.hosts(to)) add_to(to);
+      add_scaled(addend.weight, decoded, block.size(), addend.out + block.begin);
+    }
   }
   exchange_.release();
 }

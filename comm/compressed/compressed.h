@@ -37,9 +37,18 @@ class Compressed {
   void add(const std::vector<Sum>& sums);
 
  private:
-  uint32_t* message(int worker) { return messages_[static_cast<std::size_t>(worker - exchange_.placement().first())].data(); }
+  struct Addend {  // out += weight * the decoded message of worker `from`
+    int from;
+    std::span<const uint32_t> message;
+    T weight;
+    T* out;
+  };
+
+  std::span<uint32_t> message(int worker);
   void agree(const exchange::VectorOf<const T>& given);
-  void combine(const T* a, double weight, const T* b, T* out);
+  void add_scaled(T weight, const T* x, int64_t count, T* out);
+  void subtract_sent(int worker, T* kept);
+  void list_addends(int from, int to, const std::vector<Sum>& sums);
 
   exchange::Exchange& exchange_;
   codec::Codec<T> codec_;
@@ -47,7 +56,7 @@ class Compressed {
   int listener_;
   int channel_, kept_ = -1;                 // handles; kept_ is -1 without error feedback
   std::vector<Buffer<uint32_t>> messages_;  // [local worker]
-  Buffer<T> decoded_;                       // holds one message at a time
+  std::vector<Addend> addends_;             // of the last add(), by ascending sender
 };
 
 /// run() and add() for all workers in one process. kept: empty without error feedback.

@@ -13,9 +13,9 @@ namespace {
 
 constexpr uint64_t kSeed = 3;
 
-Layout example() {
+Layout example(int64_t rows = 10) {
   Layout layout;
-  layout.add("weight", TensorKind::weight, 10, 64);  // no gaps, because random vectors would not be zero there
+  layout.add("weight", TensorKind::weight, rows, 64);  // no gaps, because random vectors would not be zero there
   layout.add("bias", TensorKind::bias, 16, 1);
   layout.add("mean", TensorKind::running_statistic, 16, 1);
   return layout;
@@ -23,17 +23,17 @@ Layout example() {
 
 template <class T>
 struct World : exchange::TestWorld {
-  World(const char* topology_name, int workers, const codec::Choice& choice)
-      : TestWorld(topology::make_topology(topology_name, workers)),
+  World(const char* topology_name, int workers, const codec::Choice& choice, Layout tensors = example())
+      : TestWorld(topology::make_topology(topology_name, workers)), layout(std::move(tensors)),
         compressed(exchange, choice, choice.has_feedback(), layout, layout.size(), kSeed) {}
-  Layout layout = example();
+  Layout layout;
   Compressed<T> compressed;
 };
 
 template <class T>
 void expect_same_bits(const char* topology, int workers, const codec::Choice& choice) {
   SCOPED_TRACE(choice.spelling() + " on a " + topology);
-  World<T> world(topology, workers, choice);
+  World<T> world(topology, workers, choice, example(/*rows=*/70));  // two of the codec's blocks
   codec::Codec<T> codec(choice, world.layout, world.layout.size(), Memory(), kSeed);
   const auto& weights = world.topology.mixing(0);
   const int64_t count = world.layout.size();

@@ -79,6 +79,10 @@ void add(const T* const* inputs, const T* weights, int64_t count, Target<T> targ
     for (int64_t i = 0; i < kLine<T>; ++i) line[i] = element(begin + i);
     stream_line(line, sum + begin);
   }
+  for (; begin + kLine<T> <= count; begin += kLine<T>) {  // the speed of a shorter loop depends on its address
+#pragma omp simd
+    for (int64_t i = 0; i < kLine<T>; ++i) sum[begin + i] = element(begin + i);
+  }
 #pragma omp simd
   for (int64_t i = begin; i < count; ++i) sum[i] = element(i);
   if (copy) std::copy(sum + begin, sum + count, copy + begin);
@@ -105,9 +109,9 @@ void interleave(const T* __restrict even, const T* __restrict odd, int64_t count
   if (count % 2 == 1) out[count - 1] = even[pair];
 }
 
-/// to[i] = from[i * stride] for i in [0, count). Returns `to`.
+/// to[i] = from[i * stride] for i in [0, count). Returns `to`. With `prefetches`, it requests the next block meanwhile.
 template <class T>
-const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __restrict to) {
+const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __restrict to, bool prefetches = false) {
   int64_t begin = 0;
 #if __has_builtin(__builtin_shufflevector)
   if (stride == 2) {  // half of an interleaved vector
@@ -115,7 +119,7 @@ const T* gather(const T* __restrict from, int64_t stride, int64_t count, T* __re
     constexpr int64_t kWidth = sizeof(Register) / sizeof(T);
     for (; begin + kWidth < count; begin += kWidth) {  // the loads reach one element further, so they leave out the last
       const T* const pairs = from + 2 * begin;
-      prefetch(pairs, 2 * kBlockBytes);
+      if (prefetches) prefetch(pairs, 2 * kBlockBytes);
       const Register low = lanes::load<Register>(pairs), high = lanes::load<Register>(pairs + kWidth);
       if constexpr (kWidth == 8) lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6, 8, 10, 12, 14));
       else lanes::store(to + begin, __builtin_shufflevector(low, high, 0, 2, 4, 6));
@@ -198,21 +202,22 @@ void mix_block(std::span<const Sum<T>> sums, std::span<T* const> copies, int64_t
   }
 }
 
-/// Sums that exceed the cache, rewritten to share values in buffers of one block, as long as there are buffers left. A strided input is
+/// Long sums, rewritten to share values in buffers of one block, as long as there are buffers left. A strided input is
 /// gathered once for all sums. An output that is read again can bypass the caches, because its readers take a copy.
 template <class T>
 class BufferedSums {
  public:
-  explicit BufferedSums(std::span<const Sum<T>> sums) {
+  BufferedSums(std::span<const Sum<T>> sums, bool exceeds_cache) : exceeds_cache_(exceeds_cache) {
     for (const Sum<T>& sum : sums) rewrite(sum);
   }
 
   void mix(int64_t begin) {
     for (std::size_t b = 0; b < contents_.size(); ++b) {
       const auto [data, stride, count] = contents_[b];
-      if (stride > 1 && begin < count) gather(data + begin * stride, stride, std::min(kBlock<T>, count - begin), buffers_[b]);
+      if (stride > 1 && begin < count)
+        gather(data + begin * stride, stride, std::min(kBlock<T>, count - begin), buffers_[b], exceeds_cache_);
     }
-    mix_block<T>(sums_, copies_, begin, /*exceeds_cache=*/true);
+    mix_block<T>(sums_, copies_, begin, exceeds_cache_);
   }
 
  private:
@@ -244,10 +249,12 @@ class BufferedSums {
     }
     a.inputs = inputs;
     sums_.push_back(sum);
-    copies_.push_back(sum.is_read_again && may_bypass_caches(a) ? take_buffer({a.out, 1, a.count}) : nullptr);
+    const bool needs_copy = sum.is_read_again && exceeds_cache_ && may_bypass_caches(a);
+    copies_.push_back(needs_copy ? take_buffer({a.out, 1, a.count}) : nullptr);
   }
 
   alignas(kAlignment) T buffers_[kBuffers][kBlock<T>];
+  bool exceeds_cache_;
   std::vector<Content> contents_;  // [buffer]
   std::vector<Sum<T>> sums_;
   std::vector<std::vector<Input<T>>> inputs_;  // [sum]
@@ -256,8 +263,8 @@ class BufferedSums {
 
 /// Not inlined, so that other sums do not have the buffers on their stack.
 template <class T>
-[[gnu::noinline]] void mix_buffered(std::span<const Sum<T>> sums, int64_t longest) {
-  BufferedSums<T> buffered(sums);
+[[gnu::noinline]] void mix_buffered(std::span<const Sum<T>> sums, int64_t longest, bool exceeds_cache) {
+  BufferedSums<T> buffered(sums, exceeds_cache);
   for (int64_t begin = 0; begin < longest; begin += kBlock<T>) buffered.mix(begin);
 }
 
@@ -265,18 +272,21 @@ template <class T>
 
 template <class T>
 void mix_host(std::span<const Sum<T>> sums) {
-  int64_t longest = 0, written = 0;
+  int64_t longest = 0, final_bytes = 0, passed_bytes = 0;
+  bool has_lanes = false;
   for (const Sum<T>& sum : sums) {
     check(sum.mix.inputs, sum.mix.count, sum.mix.out_stride);
     REQUIRE(!sum.is_read_again || sum.mix.out_stride == 1, "a sum that is read again needs an output stride of 1, not {}",
             sum.mix.out_stride);
     longest = std::max(longest, sum.mix.count);
-    written += sum.mix.bytes_written();
+    if (sum.is_read_again) passed_bytes += sum.mix.bytes_written();
+    else final_bytes += sum.mix.bytes_written();
+    has_lanes = has_lanes || sum.mix.out_stride > 1;
   }
-  const bool exceeds_cache = written > kCachedBytes;
-  const bool repays_rewriting = sums.size() > 1 && longest > 8 * kBlock<T>;
-  if (exceeds_cache && repays_rewriting) {
-    mix_buffered(sums, longest);
+  const bool exceeds_cache = final_bytes > kCachedBytes || passed_bytes > 2 * kCachedBytes;  // the latter gain more from the cache
+  const bool repays_rewriting = sums.size() > 1 && longest > 4 * kBlock<T>;
+  if (repays_rewriting && (has_lanes || (exceeds_cache && passed_bytes > 0))) {
+    mix_buffered(sums, longest, exceeds_cache);
   } else {
     for (int64_t begin = 0; begin < longest; begin += kBlock<T>) mix_block<T>(sums, {}, begin, exceeds_cache);
   }

@@ -166,13 +166,13 @@ void expect_chained_sums(std::size_t workers, int64_t count) {
 }
 
 TEST(Mix, SumsMayFillLanesAndReadEarlierSums) {
-  for (const int64_t count : {1, 2, 33, 2048, 2049, 4101}) {
+  for (const int64_t count : {1, 2, 33, 2048, 2049, 4101, 9001}) {
     expect_chained_sums<float>(3, count);
     expect_chained_sums<double>(3, count);
   }
-  expect_chained_sums<float>(4, 2048 * 40 + 1);  // larger than the cache, so values pass through buffers
-  expect_chained_sums<double>(4, 40002);
-  expect_chained_sums<float>(20, 20001);  // more values than buffers
+  expect_chained_sums<float>(4, 2048 * 70 + 1);  // larger than the cache, so values pass through buffers
+  expect_chained_sums<double>(4, 70002);
+  expect_chained_sums<float>(20, 30001);  // more values than buffers
 }
 
 TEST(Mix, RejectsInvalidArguments) {

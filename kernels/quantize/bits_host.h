@@ -35,6 +35,26 @@ inline void unpack_group(const uint32_t* __restrict words, int bits, uint32_t* _
   }
 }
 
+/// Lane i is -1 if bit first + i of `word` is set, else 0.
+SKEWBENCH_INLINE lanes::Int<lanes::kWidth> are_set(uint32_t word, int first) {
+  lanes::Int<lanes::kWidth> bit;
+  for (int i = 0; i < lanes::kWidth; ++i) bit[i] = static_cast<int32_t>(1u << (first + i));
+  return (bit & static_cast<int32_t>(word)) == bit;
+}
+
+/// Writes or adds to out [count] what decode(g, values) stores in values[32] for each group g. The last group may be partial.
+template <class Decode>
+SKEWBENCH_INLINE void write_groups(int64_t count, float* out, bool add, Decode decode) {
+  int64_t i = 0;
+  for (; !add && i + kGroup <= count; i += kGroup) decode(i / kGroup, out + i);
+  for (; i < count; i += kGroup) {
+    alignas(64) float values[kGroup];
+    decode(i / kGroup, values);
+    const int64_t length = std::min<int64_t>(kGroup, count - i);
+    for (int64_t j = 0; j < length; ++j) out[i + j] = add ? out[i + j] + values[j] : values[j];
+  }
+}
+
 /// Lane i is lane from[i] of the concatenation of a and b.
 SKEWBENCH_INLINE lanes::Wide shuffle(lanes::Wide a, lanes::Wide b, lanes::Wide from) {
 #ifdef __clang__
@@ -111,17 +131,25 @@ inline double add_neighbours(double* lanes, int64_t width) {
   return lanes[0];
 }
 
+/// Like lane_sum_ref(). It requests `count` floats at `ahead`, if given, so that the next chunk arrives while this one is summed.
 template <class Term>
-double lane_sum(int64_t count, Term term) {
+double lane_sum(int64_t count, Term term, const float* ahead = nullptr) {
+  constexpr int64_t kLine = 16;  // floats
   alignas(64) double lanes[kLanes];
   const int64_t width = std::min<int64_t>(kLanes, static_cast<int64_t>(std::bit_ceil(static_cast<uint64_t>(count))));
   std::fill_n(lanes, width, 0.0);
   for (int64_t row = 0; row < count; row += kLanes) {
     const int64_t length = std::min<int64_t>(kLanes, count - row);
+    for (int64_t e = 0; ahead && e < length; e += kLine) __builtin_prefetch(ahead + row + e);
 #pragma GCC ivdep
     for (int64_t e = 0; e < length; ++e) lanes[e] += term(row + e);
   }
   return add_neighbours(lanes, width);
+}
+
+/// The chunk of x [count] after the one at `begin`, or null unless that is a whole one.
+inline const float* next_chunk(const float* x, int64_t count, int64_t begin) {
+  return begin + 2 * kChunk <= count ? x + begin + kChunk : nullptr;
 }
 
 /// term(i) must not depend on the order of the calls.

@@ -3,6 +3,7 @@
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
 #include "kernels/quantize/qsgd.h"
+#include "kernels/quantize/ranges.h"
 
 namespace skewbench::quantize {
 
@@ -41,28 +42,39 @@ void run_host(const QsgdEncode& a) {
   }
 }
 
-template <>
-void run_host(const QsgdDecode& a) {
+/// Decodes words[bits] into values[32], like decoded() of bits.h. The codes stay in registers.
+SKEWBENCH_INLINE static void decode_group(const uint32_t* words, int bits, float scale, float levels, float* values) {
+  using Ints = lanes::Int<lanes::kWidth>;
+  using Floats = lanes::Float<lanes::kWidth>;
+  constexpr int kRegisters = kGroup / lanes::kWidth;
+  Ints level[kRegisters] = {};
+  for (int p = bits - 1; p > 0; --p)
+    lanes::unrolled<kRegisters>([&](auto r) { level[r] = level[r] + level[r] - are_set(words[p], r * lanes::kWidth); });
+  lanes::unrolled<kRegisters>([&](auto r) {
+    const Floats magnitude = __builtin_convertvector(level[r], Floats) / levels * scale;
+    lanes::store(values + r * lanes::kWidth, are_set(words[0], r * lanes::kWidth) ? -magnitude : magnitude);
+  });
+}
+
+void decode_range(const QsgdDecode& a, int64_t begin, int64_t end) {
   require_valid(a);
+  require_range(begin, end, a.problem.count);
   const auto [problem, message, out, add] = a;
   const int bits = problem.bits();
   const uint32_t* const planes = message + problem.buckets();
   const float levels = static_cast<float>(problem.levels);
-  for (int64_t b = 0; b < problem.buckets(); ++b) {
-    const int64_t begin = b * problem.bucket, end = std::min(problem.count, begin + problem.bucket);
+  for (int64_t b = begin / problem.bucket; b * problem.bucket < end; ++b) {
+    const int64_t first = std::max(begin, b * problem.bucket), last = std::min(end, (b + 1) * problem.bucket);
     const float scale = std::bit_cast<float>(message[b]);
-    for (int64_t i = begin; i < end; i += kGroup) {
-      alignas(64) uint32_t codes[kGroup];
-      alignas(64) float values[kGroup];
-      unpack_group(planes + i / kGroup * bits, bits, codes);
-#pragma omp simd
-      for (int j = 0; j < kGroup; ++j) values[j] = decoded(codes[j], scale, levels);
-      const int64_t length = std::min<int64_t>(kGroup, end - i);
-      if (add)
-        for (int64_t j = 0; j < length; ++j) out[i + j] += values[j];
-      else std::copy_n(values, length, out + i);
-    }
+    write_groups(last - first, out + (first - begin), add, [=](int64_t group, float* values) __attribute__((always_inline)) {
+      decode_group(planes + (first / kGroup + group) * bits, bits, scale, levels, values);
+    });
   }
+}
+
+template <>
+void run_host(const QsgdDecode& a) {
+  decode_range(a, 0, a.problem.count);
 }
 
 }  // namespace skewbench::quantize

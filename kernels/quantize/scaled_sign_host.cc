@@ -1,14 +1,15 @@
 // Two passes. The first sums a chunk's magnitudes and packs its signs while it is in L1. The second computes the residual.
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
+#include "kernels/quantize/ranges.h"
 #include "kernels/quantize/scaled_sign.h"
 
 namespace skewbench::quantize {
 namespace {
 
-// Packs the signs of p [count] and returns the sum of its magnitudes.
+// Packs the signs of p [count] and returns the sum of its magnitudes. `ahead` is for lane_sum().
 template <class Coordinate>
-double chunk(int64_t count, Coordinate p, uint32_t* signs) {
+double chunk(int64_t count, Coordinate p, uint32_t* signs, const float* ahead) {
   int64_t i = 0;
   for (; i + kGroup <= count; i += kGroup) {
     uint32_t word = 0;
@@ -18,15 +19,17 @@ double chunk(int64_t count, Coordinate p, uint32_t* signs) {
   }
   if (i < count) signs[i / kGroup] = 0;
   for (; i < count; ++i) signs[i / kGroup] |= (p(i) < 0 ? 1u : 0u) << (i % kGroup);
-  return lane_sum(count, [=](int64_t e) { return double(std::fabs(p(e))); });
+  return lane_sum(count, [=](int64_t e) { return double(std::fabs(p(e))); }, ahead);
 }
 
-// Writes the scale and signs of p(0) .. p(count - 1) to the message.
+// Writes the scale and signs of p(0) .. p(count - 1) to the message. p(i) reads x[i].
 template <class Coordinate>
-void encode(int64_t count, Coordinate p, uint32_t* message) {
+void encode(int64_t count, const float* x, Coordinate p, uint32_t* message) {
   const double sum = lane_sum(ceil_div(count, kChunk), [=](int64_t c) {
     const int64_t begin = c * kChunk;
-    return chunk(std::min(kChunk, count - begin), [=](int64_t i) { return p(begin + i); }, message + 1 + begin / kGroup);
+    return chunk(
+        std::min(kChunk, count - begin), [=](int64_t i) { return p(begin + i); }, message + 1 + begin / kGroup,
+        next_chunk(x, count, begin));
   });
   message[0] = scale_bits(static_cast<float>(sum / double(count)));
 }
@@ -42,33 +45,30 @@ void run_host(const ScaledSignEncode& a) {
   const float* const x = a.x;
   float* const memory = a.memory;
   if (!memory) {
-    encode(count, [=](int64_t i) { return x[i]; }, a.message);
+    encode(count, x, [=](int64_t i) { return x[i]; }, a.message);
     return;
   }
-  encode(count, [=](int64_t i) { return x[i] + memory[i]; }, a.message);
+  encode(count, x, [=](int64_t i) { return x[i] + memory[i]; }, a.message);
   const float scale = std::bit_cast<float>(a.message[0]);
 #pragma omp simd
   for (int64_t i = 0; i < count; ++i) memory[i] = kept_of_sign(x[i] + memory[i], scale);
 }
 
+void decode_range(const ScaledSignDecode& a, int64_t begin, int64_t end) {
+  require_valid(a);
+  require_range(begin, end, a.problem.count);
+  const auto scale = lanes::broadcast<lanes::Float<lanes::kWidth>>(std::bit_cast<float>(a.message[0]));
+  const uint32_t* const signs = a.message + 1 + begin / kGroup;
+  write_groups(end - begin, a.out, a.add, [=](int64_t group, float* values) {
+    const uint32_t word = signs[group];
+    lanes::unrolled<kGroup / lanes::kWidth>(
+        [&](auto r) { lanes::store(values + r * lanes::kWidth, are_set(word, r * lanes::kWidth) ? -scale : scale); });
+  });
+}
+
 template <>
 void run_host(const ScaledSignDecode& a) {
-  require_valid(a);
-  const ScaledSign problem = a.problem;
-  const uint32_t* const message = a.message;
-  float* const out = a.out;
-  const float scale = std::bit_cast<float>(message[0]);
-  for (int64_t begin = 0; begin < problem.count; begin += kGroup) {
-    const uint32_t signs = message[1 + begin / kGroup];
-    const int64_t length = std::min<int64_t>(kGroup, problem.count - begin);
-    if (a.add) {
-#pragma omp simd
-      for (int64_t i = 0; i < length; ++i) out[begin + i] += signs >> i & 1 ? -scale : scale;
-    } else {
-#pragma omp simd
-      for (int64_t i = 0; i < length; ++i) out[begin + i] = signs >> i & 1 ? -scale : scale;
-    }
-  }
+  decode_range(a, 0, a.problem.count);
 }
 
 }  // namespace skewbench::quantize

@@ -6,6 +6,7 @@
 
 #include "kernels/quantize/bits_host.h"
 #include "kernels/quantize/check.h"
+#include "kernels/quantize/ranges.h"
 #include "kernels/quantize/sparse.h"
 
 namespace skewbench::quantize {
@@ -159,23 +160,26 @@ void run_host(const Take<double>& a) {
 }
 
 template <class T>
-static void scatter(const Scatter<T>& a) {
-  require_valid(a);
+void decode_range(const Scatter<T>& a, int64_t begin, int64_t end) {
+  if (begin == 0) require_valid(a);
+  require_range(begin, end, a.problem.count);
   const auto [problem, indices, values, out, add] = a;
-  if (add) {
-    for (int64_t j = 0; j < problem.k; ++j) out[indices[j]] += values[j];
-    return;
+  if (!add) std::fill_n(out, end - begin, T{0});
+  const int64_t first = std::lower_bound(indices, indices + problem.k, begin) - indices;
+  for (int64_t j = first; j < problem.k && begin <= indices[j] && indices[j] < end; ++j) {
+    if (add) out[indices[j] - begin] += values[j];
+    else out[indices[j] - begin] = values[j];
   }
-  std::fill_n(out, problem.count, T{0});
-  for (int64_t j = 0; j < problem.k; ++j) out[indices[j]] = values[j];
 }
+template void decode_range(const Scatter<float>&, int64_t, int64_t);
+
 template <>
 void run_host(const Scatter<float>& a) {
-  scatter(a);
+  decode_range(a, 0, a.problem.count);
 }
 template <>
 void run_host(const Scatter<double>& a) {
-  scatter(a);
+  decode_range(a, 0, a.problem.count);
 }
 
 }  // namespace skewbench::quantize

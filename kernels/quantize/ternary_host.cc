@@ -29,7 +29,7 @@ void run_host(const TernaryScale& a) {
     const int64_t begin = static_cast<int64_t>(c) * kChunk, length = std::min(kChunk, count - begin);
     const auto deviation = [=](int64_t i) { return double(a.x[begin + i]) - first; };
     sums[c] = lane_sum(length, deviation);
-    squares[c] = lane_sum(length, [=](int64_t i) { return deviation(i) * deviation(i); });
+    squares[c] = lane_sum(length, [=](int64_t i) { return deviation(i) * deviation(i); }, next_chunk(x, count, begin));
   }
   const auto sum_of = [](const std::vector<double>& of) {
     return lane_sum(std::ssize(of), [&](int64_t c) { return of[static_cast<std::size_t>(c)]; });
