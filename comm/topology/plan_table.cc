@@ -191,7 +191,7 @@ void print_measured(const std::string& path) {
     if (operation == "exchange" || operation == "overlap") continue;
     if (operation.find(':') != std::string::npos || name.at(k).find("/host/baseline/") != std::string::npos) continue;
     const auto sent = operation.starts_with("all_reduce") ? std::vector{ring_all_reduce(workers, bytes.at(k))}
-                                                : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
+                                                          : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
     const double predicted = slowest_rank(sent, workers, static_cast<int>(ranks.at(k)), links);
     ratios.push_back(seconds.at(k) / predicted);
     fmt::print("{:<52}{:>9}{:>10}{:>7.2f}{}\n", name[k], quantity_text(seconds[k], kTimes), quantity_text(predicted, kTimes), ratios.back(),
