@@ -28,6 +28,7 @@ PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where ip and tc are
 MAX_HOSTS = 254
 SUBNET = "10.0.0"
 QUEUE = "burst 16kb latency 400ms"  # a message that fits into the burst is not slowed down
+LARGEST_PACKET = 15000  # bytes; the queue would cut a packet above its burst into frames, which takes more processor time than all else
 
 # enter HOST COMMAND...: runs a command on a host, in the current folder. The file HOST holds the id of a process there.
 ENTER = """#!/bin/sh
@@ -167,7 +168,7 @@ class Hosts:
         self._add_namespaces(name)
         self._run("switch", f"ip link add {name} up master switch type veth peer name eth0 netns {self._keepers[name].pid}")
         self._run(name, f"hostname {name}", f"mount --bind {self._folder}/hosts /etc/hosts", "mount -t tmpfs none /dev/shm",
-                  f"ip address add {self.addresses[name]}/24 dev eth0", "ip link set eth0 up", "ip link set lo up")
+                  f"ip address add {self.addresses[name]}/24 dev eth0", f"ip link set eth0 up gso_max_size {LARGEST_PACKET}", "ip link set lo up")
 
     def _run(self, name, *lines):
         """Runs shell commands on a host or on the switch. Raises LaunchError at the first that fails."""
