@@ -20,7 +20,7 @@ LINK = 125e6  # bytes per second between the four hosts
 
 
 class Row(NamedTuple):
-    """One round of comm_bench or one step of train. `payload_bytes` is the busiest worker's, and `wire_bytes` the sum over all ranks."""
+    """One round of comm_bench or one step of train. `payload_bytes` is the mean over workers, and `wire_bytes` the sum over ranks."""
 
     part: str
     operation: str
@@ -81,14 +81,14 @@ def codecs_table(rows):
     table = []
     for row in select(rows, part="codecs"):
         on_hosts, = select(rows, part="codecs_on_four_hosts", operation=row.operation)
-        pays = "-" if row == plain else f"{8 * break_even(plain, row) / 1e9:.1f} Gbit/s"
+        pays = "-" if row == plain else f"{8 * break_even(plain, row) / 1e9:.0f} Gbit/s"
         codec = row.operation.partition(":")[2] or "none"
         table.append([codec, bytes_text(row.payload_bytes), time_text(row.seconds / row.workers), pays, time_text(on_hosts.seconds)])
     return layout.Block("", ["codec", "a worker sends", "and computes", "pays below", "a round at 1 Gbit/s"], table, 1)
 
 
 def steps_table(rows):
-    """Returns the time of a step and the bytes between the ranks, by workers and method."""
+    """Returns the time of a step and the bytes that a worker sends in it, by workers and method."""
     table = []
     for workers in sorted({row.workers for row in select(rows, part="steps")}):
         found = [select(rows, part="steps", operation=method, workers=workers)[0] for method in METHODS]
@@ -143,17 +143,19 @@ def _codecs_figure(rows):
 
 def _steps_figure(rows):
     figure, (times, wire), _ = panels(2, "workers", width=2.6, gap=0.9)
+    ends = []
     for method, name in METHODS.items():
         line = select(rows, part="steps", operation=method)
         workers = [row.workers for row in line]
-        times.plot(workers, [row.seconds for row in line], label=name, **look_of(method))
+        times.plot(workers, [row.seconds for row in line], **look_of(method))
         wire.plot(workers, [row.wire_bytes for row in line], **look_of(method))
+        ends.append((workers[-1], line[-1].wire_bytes, name, look_of(method)))
     times.set(title="time of a step", xscale="log", yscale="log")
     wire.set(title="bytes between the two ranks", yscale="log")
     fixed_ticks(times.xaxis, workers)
     _label_seconds(times.yaxis)
     wire.yaxis.set_major_formatter(ticker.FuncFormatter(lambda size, _: bytes_text(size)))
-    times.legend(frameon=False)
+    name_lines(wire, ends)
     return figure
 
 

@@ -1,4 +1,4 @@
-"""Measures what results/summaries/communication.md shows, and writes its record. Needs root for the four hosts, and about three minutes.
+"""Measures what results/summaries/communication.md shows, and writes its record. Needs root for the four hosts, and about two minutes.
 
     build/venv/bin/python -m jobs.record_communication
 """
@@ -50,8 +50,8 @@ def time_rounds(part, launcher, program, ranks, options):
         if row["verdict"] != "PASSED":
             raise launch.LaunchError(f"{row['case']} is {row['verdict']}: {row['reason']}")
         found.append({"part": part, "operation": row["operation"], "transport": row["transport"], "workers": row["workers"], "ranks": ranks,
-                      "vector_bytes": row["bytes"], "seconds": f"{row['t_p50_s']:.4g}", "payload_bytes": row["busiest_worker_bytes"],
-                      "wire_bytes": row["wire_bytes"], **circumstances(facts)})
+                      "vector_bytes": row["bytes"], "seconds": f"{row['t_p50_s']:.4g}",
+                      "payload_bytes": row["payload_bytes"] // row["workers"], "wire_bytes": row["wire_bytes"], **circumstances(facts)})
     return found
 
 
@@ -66,7 +66,7 @@ def time_steps(launcher, program, algorithm, workers):
     seconds = np.median(np.diff(result.seconds()) / np.diff(steps))
     return {"part": "steps", "operation": algorithm, "transport": result.config["exchange"], "workers": workers, "ranks": 2,
             "vector_bytes": 4 * int(result.model["vector_length"]), "seconds": f"{seconds:.4g}",
-            "payload_bytes": round(result.rows["payload_bytes"][-1].max() / steps[-1]),
+            "payload_bytes": round(result.rows["payload_bytes"][-1].mean() / steps[-1]),
             "wire_bytes": round(result.rows["wire_bytes"][-1].sum() / steps[-1]), **circumstances(result.environment)}
 
 
