@@ -159,12 +159,12 @@ def _steps_figure(rows):
     return figure
 
 
-def draw_figures(rows, folder=RESULTS / "summaries", suffix="svg"):
+def draw_figures(rows, folder=RESULTS / "summaries"):
     """Writes the page's three figures."""
     with plt.rc_context(STYLE):
         for name, draw in (("transports", _transports_figure), ("codecs", _codecs_figure), ("steps", _steps_figure)):
             figure = draw(rows)
-            figure.savefig(folder / f"communication_{name}.{suffix}", metadata={"Date": None})
+            figure.savefig(folder / f"communication_{name}.svg", metadata={"Date": None})
             plt.close(figure)
 
 
