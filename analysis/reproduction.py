@@ -79,12 +79,11 @@ def _on_whole_test_set(cell, run):
 
 def baselines(against, group, cases):
     """Returns, for each case of the group, the case that differs only in the options `against`, or None."""
-    def agree(one, other):
-        shared = one.options.keys() & other.options.keys()  # a run of an older driver lacks the newer options
-        return all(one.options[key] == other.options[key] for key in shared - set(against) - result_table.NOT_PART_OF_A_CASE)
+    def rest(case):
+        return {key: value for key, value in case.options.items() if key not in against and key not in result_table.NOT_PART_OF_A_CASE}
 
     others = [case for case in cases if case.finished and all(same(case.options.get(key), value) for key, value in against.items())]
-    return [next((other for other in others if agree(other, case)), None) for case in group]
+    return [next((other for other in others if rest(other) == rest(case)), None) for case in group]
 
 
 class Comparison:

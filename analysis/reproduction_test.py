@@ -46,7 +46,8 @@ class CompareTest(FolderTest):
         self.write_as_published([0.788, 0.790])
         self.write({**SETUP, "norm": "batch", "epochs": "1"}, 0.5)
         self.assertRegex(" ".join(self.rows()[1].split()),
-                         r"missing runs: 46, .* \d+ core-hours, from speeds measured on 2.6 GHz Xeon.* 12 belong to .*DATASET=cifar10. Command: make sweep")
+                         r"missing runs: 46, .* \d+ core-hours, from speeds measured on 2.6 GHz Xeon.* 12 belong"
+                         r" to .*DATASET=cifar10. Command: make sweep")
         self.assertIn("missing runs: 20,", self.rows("fedavg-fashion-mnist")[1])  # its 18 cells share 4 cases
 
     def test_a_cell_lists_its_seeds(self):
@@ -121,9 +122,10 @@ class CompareTest(FolderTest):
 
     def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(self):
         options = {**SETUP, "model": "alexnet", "norm": "none", "skew": "label:60", "lr": "0.001"}
-        self.write({**options, "algorithm": "skewscout:updates=mean", "a-newer-option": "off"}, 0.80, payload_per_step=100)
+        self.write({**options, "algorithm": "skewscout:updates=mean", "all-reduce": "fixed_order"}, 0.80, payload_per_step=100)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])
         self.write({**options, "seed": "2"}, 0.80)
+        self.write({**options, "all-reduce": "library"}, 0.80, folder="library")
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "-", "no all_reduce_sgd"])
         self.write(options, 0.80, payload_per_step=1000)
         self.assertEqual(self.rows("skewscout-savings")[0]["AlexNet", "label 60 %"], ["19.9", "10.0 n=1", "NO VERDICT"])

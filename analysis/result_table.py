@@ -12,6 +12,7 @@ from analysis import sweep_file
 
 ROW_OPTIONS = ("algorithm", "norm", "topology")
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
+LATER_OPTIONS = {"all-reduce": "fixed_order"}  # what the runs of older drivers did, which lack these options
 METRICS = {"mean": "mean worker", "worst": "worst worker", "average": "averaged model", "top5": "mean worker's top 5"}
 CLOCKS = {"measured": "training time", "virtual": "virtual time"}
 OWN_CLOCK = re.compile(r"/(sample-time|latency|bandwidth|stream)=")  # matches case strings that configure the virtual clock
@@ -32,6 +33,7 @@ class Case:
     outdated: bool = False  # the run was produced by different sources
 
     def __post_init__(self):
+        self.options = LATER_OPTIONS | self.options
         if "skew" in self.options:  # the seeds of a published split share a column
             self.options = {**self.options, "skew": sweep_file.stated_skew(self.options)}
 

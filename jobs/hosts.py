@@ -168,7 +168,8 @@ class Hosts:
         self._add_namespaces(name)
         self._run("switch", f"ip link add {name} up master switch type veth peer name eth0 netns {self._keepers[name].pid}")
         self._run(name, f"hostname {name}", f"mount --bind {self._folder}/hosts /etc/hosts", "mount -t tmpfs none /dev/shm",
-                  f"ip address add {self.addresses[name]}/24 dev eth0", f"ip link set eth0 up gso_max_size {LARGEST_PACKET}", "ip link set lo up")
+                  f"ip address add {self.addresses[name]}/24 dev eth0", f"ip link set eth0 up gso_max_size {LARGEST_PACKET}",
+                  "ip link set lo up")
 
     def _run(self, name, *lines):
         """Runs shell commands on a host or on the switch. Raises LaunchError at the first that fails."""

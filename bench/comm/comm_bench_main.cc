@@ -67,7 +67,7 @@ void add_options(CLI::App& app, CommandLine& line) {
   add_patience(app, line.patience);
 
   std::string footer = "Transports:\n";
-  const auto list = [&](const Named& each) { footer += fmt::format("  {:<12}{}\n", each.name, each.sentence); };
+  const auto list = [&](const Named& each) { footer += two_columns("  " + each.name, each.sentence, 14); };
   std::ranges::for_each(exchange::list_transports(), list);
   list({kBaseline, "Plain MPI_Neighbor_alltoallv, for comparison (host only)"});
   footer += "\nOperations:\n";
@@ -134,25 +134,20 @@ double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes
   return least;
 }
 
-/// Collective. Fits the one-way times of messages from 4 B to 4 MiB between the first and the last rank.
-Fit fit_of_link(const exchange::Communicator& communicator) {
-  std::vector<Timing> timings;
-  for (const int64_t bytes : parse_sizes("4:4M:16")) {
-    const int rounds = bytes <= 1024 ? 30 : 1;  // enough to outlast the barrier
-    timings.push_back({static_cast<double>(bytes), seconds_one_way(communicator, bytes, rounds)});
-  }
-  return fit_line(timings);
-}
-
 /// Collective. Returns the attributes of the result file (results/comm_schema.md). Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
                           const std::string& argv) {
-  Fit link{Row::kNone, Row::kNone, Row::kNone};
-  if (communicator.size() > 1) link = fit_of_link(communicator);
+  // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
+  constexpr int64_t kLong = 4 << 20;  // bytes
+  double latency = Row::kNone, bandwidth = Row::kNone;
+  if (communicator.size() > 1) {
+    latency = seconds_one_way(communicator, 4, /*rounds=*/30);
+    bandwidth = kLong / seconds_one_way(communicator, kLong, /*rounds=*/1);
+  }
   harness::Columns facts;
   if (communicator.rank() == 0)
     for (auto& [name, text] : harness::describe_environment(cores, argv)) facts.emplace_back(name, text);
-  facts.insert(facts.end(), {{"device", device}, {"latency_s", link.latency}, {"bandwidth_limit", link.bandwidth}});
+  facts.insert(facts.end(), {{"device", device}, {"latency_s", latency}, {"bandwidth_limit", bandwidth}});
   return facts;
 }
 
@@ -162,7 +157,7 @@ void print_heading(const harness::Columns& facts) {
   fmt::print("# {}, {} cores; {}\n# ranks on {}; vectors on: {}\n", text("cpu"), text("cores"),
              text("mpi").substr(0, text("mpi").find(',')), text("placement"), text("device"));
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
-    fmt::print("# ping-pong, fitted from 4 B to 4 MiB: latency {}, bandwidth {}\n", quantity_text(latency, kTimes),
+    fmt::print("# ping-pong: latency {} at 4 B, bandwidth {} at 4 MiB\n", quantity_text(latency, kTimes),
                quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
 }
 

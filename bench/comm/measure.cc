@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <optional>
+#include <span>
 
 #include "bench/comm/limits.h"
 #include "bench/harness/environment.h"
@@ -50,6 +51,25 @@ Load load_of(const CaseFixture& fixture, const Operation& operation, const excha
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
+/// Collective. Returns the most bytes that a host sends to other hosts in an average round. `hosts` names the host of each rank.
+int64_t bytes_of_busiest_host(const CaseFixture& fixture, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+                              int64_t rounds) {
+  const std::span<const std::string> used(hosts.data(), static_cast<std::size_t>(communicator.size()));
+  const std::string& own = used[static_cast<std::size_t>(communicator.rank())];
+  int64_t on_edges = 0, to_all = 0;
+  for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) {
+    if (edge.from == edge.to) to_all += bytes.wire;
+    else if (used[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] != own) on_edges += bytes.wire;
+  }
+  // The ledger does not name the receivers of an all-reduce. If some are on this host, only one vector is certain to leave it.
+  const int64_t ranks_here = std::ranges::count(used, own);
+  if (ranks_here > 1) to_all = std::min(to_all, rounds * fixture.config.bytes / ranks_here);
+  std::vector<int64_t> sent(used.size());  // [first rank of a host]
+  sent[static_cast<std::size_t>(std::ranges::find(used, own) - used.begin())] = on_edges + to_all;
+  reduce(sent, MPI_INT64_T, MPI_SUM, communicator);
+  return std::ranges::max(sent) / rounds;
+}
+
 /// Takes timing samples. A sample fills the inputs, synchronises the ranks, runs one round per slot and verifies the results.
 class Sampler {
  public:
@@ -95,7 +115,7 @@ class Sampler {
   std::string wrong_;
 };
 
-/// Measures the time for the bytes that a round must touch: a copy that reads and writes as many, or sending the busiest rank's bytes to
+/// Measures the time for the bytes that a round must touch: a copy that reads and writes as many, or sending the busiest host's bytes to
 /// another host. It is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
@@ -107,7 +127,7 @@ class Limit {
     floats_ = std::min(wanted, fixture.slots * fixture.local_bytes() / 4);
     if (floats_ > 0) copies_per_round_ = static_cast<double>(wanted) / static_cast<double>(floats_ * fixture.slots);
 
-    const int64_t sent = load.busiest_rank;
+    const int64_t sent = bytes_of_busiest_host(fixture, communicator, hosts, sampler.rounds());
     int other = 0;
     while (other < communicator.size() && hosts[static_cast<std::size_t>(other)] == hosts[0]) ++other;
     constexpr int64_t kLongest = 1 << 30;

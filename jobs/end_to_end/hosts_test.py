@@ -161,6 +161,17 @@ class Ports(HostsTest):
         self.assertEqual(self.ports_of_a_run("off"), [0, 0])
 
 
+class Benchmark(HostsTest):
+    def test_bytes_that_stay_on_a_host_do_not_count_against_its_link(self):
+        edges = self.folder / "triangles.txt"
+        edges.write_text("0 1\n0 2\n1 2\n2 3\n3 4\n3 5\n4 5\n")  # only 2 - 3 joins the hosts
+        launcher = self.make_hosts(2, rate="200mbit").launcher(BUILD / "bin/comm_bench", ranks_per_host=3, eager_limit=1_100_000)
+        options = ["--topologies", f"file:{edges}", "--workers", "6", "--sizes", "256K", "--seconds", "0.1"]
+        code, output = capture(launcher.start([str(BUILD / "bin/comm_bench"), *options], 6), env=launch.environment())
+        self.assertEqual(code, 0, output)
+        self.assertIn("PASSED gossip", output)
+
+
 class Command(HostsTest):
     def command(self, *arguments):
         return [sys.executable, str(ROOT / "jobs/hosts.py"), *arguments]

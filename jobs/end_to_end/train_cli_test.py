@@ -141,6 +141,7 @@ class NamesAndSizes(TrainTest):
             ("both choose the version of linear", "--device cuda --kernels hand:linear=direct --precision tf32"),
             ("requires --device cuda", "--kernels hand:mix=strided"),
             ("nccl needs vectors on a CUDA device", "--exchange nccl"),
+            ("at most 16777216 edges", "--topology complete --algorithm all_reduce_sgd --workers 5000 --eval-gossip 1"),
             ("did you mean 'neighbours'", "--exchange neighbour"),
             ("quadratics are in double", "--dataset quadratics --device cuda"),
             ("requires --optimizer sgd", "--optimizer adam --momentum-kind heavy_ball"),

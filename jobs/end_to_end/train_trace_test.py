@@ -68,7 +68,7 @@ class TraceTest(FolderTest):
 
     def test_a_file_is_never_replaced(self):
         (self.folder / "taken.json").write_text("mine")
-        for name, sentence in (("taken.json", "exists"), ("taken.json/a.json", "cannot be created"), ("a.h5", "different files")):
+        for name, sentence in (("taken.json", "exists"), ("taken.json/a.json", "cannot be created"), ("./a.h5", "different files")):
             done = self.train(*SMALL, "--out", "a.h5", "--trace", name)
             self.assertNotEqual(done.returncode, 0)
             self.assertEqual(len(re.findall(f"^train: --trace .*{sentence}", done.stderr, re.MULTILINE)), 1, done.stderr)

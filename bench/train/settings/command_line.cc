@@ -206,7 +206,9 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.out = given["out"];
   line.variant = given["variant"];
   line.trace = given["trace"];
-  REQUIRE(line.trace.empty() || line.trace != line.out, "--trace and --out must name different files, not both {}", line.out);
+  const auto normal = [](const std::string& path) { return (std::filesystem::current_path() / path).lexically_normal(); };
+  REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out), "--trace and --out must name different files, not both {}",
+          line.out);
   line.preflight = given["preflight"] != "false";
   line.patience = parse_number(given["patience"], "--patience");
   REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);

@@ -161,6 +161,9 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
     REQUIRE(settings.has_images, "--eval-gossip {} records an accuracy; {} has none", settings.eval_gossip, options.text("model"));
     REQUIRE(settings.topology.has_weights(), "--eval-gossip {} needs mixing weights; {} has none", settings.eval_gossip,
             options.text("topology"));
+    const int64_t edges = settings.topology.graph(0).edge_count();
+    REQUIRE(edges <= topology::kMostEdges, "--eval-gossip {} needs a graph of at most {} edges; {} of {} workers has {}",
+            settings.eval_gossip, topology::kMostEdges, options.text("topology"), settings.workers, edges);
   }
   if (const std::string& target = options.text("stop-at"); target != "none") {
     settings.stop_at = options.number("stop-at");
