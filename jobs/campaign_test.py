@@ -270,7 +270,17 @@ class CommittedQueue(unittest.TestCase):
         ledger = campaign_queue.Ledger(campaign_lines.read(), TRAIN, 1)
         if advice := campaign_run.missing_data(TRAIN, "fashion_mnist", False):
             self.skipTest(advice)
+        unchecked = []
         for table in campaign_queue.load()["part"]:
-            part = campaign_queue.Part(table, sweep_file.SweepFile(sweep_file.ROOT / table["sweep"], TRAIN))
+            file = sweep_file.SweepFile(sweep_file.ROOT / table["sweep"], TRAIN)
+            try:
+                part = campaign_queue.Part(table, file)
+            except sweep_file.SweepError as error:
+                if "cannot be made: the training labels" not in str(error):  # naming a published split needs labels
+                    raise
+                unchecked.append(f"{table['sweep']}: {error}")
+                continue
             for case in [*part.cases, *(case for *_, case in part.untuned)]:
                 self.assertTrue(case.config["model"] == "quadratics" or ledger.estimate(case.config).seconds > 0, case.text)
+        if unchecked:
+            self.skipTest(f"all parts pass but {len(unchecked)}, such as {unchecked[0]}")
