@@ -11,7 +11,7 @@
 
 namespace skewbench::train {
 
-/// What decides the bits of a result besides its case and data, over all ranks.
+/// The facts that decide the bits of a result besides its case and data, over all ranks.
 struct Platform {
   std::vector<std::pair<std::string, std::string>> facts;  ///< entries of `environment`; a value that differs lists its ranks
   std::string warning;                                     ///< a sentence that names the differences, or empty

@@ -19,7 +19,7 @@ constexpr double kShortestPiece = 0.25;   // in rounds
 constexpr double kSumsPerLinkByte = 4.0;  // bytes that a rank adds up while a link carries one
 constexpr double kMargin = 1.25;          // a smaller predicted gain was a loss on some links
 
-/// What each host sends and receives.
+/// The traffic that each host sends and receives.
 struct LinkLoads {
   explicit LinkLoads(std::size_t hosts) : sent(hosts), received(hosts) {}
   double busiest() const { return std::max(std::ranges::max(sent), std::ranges::max(received)); }

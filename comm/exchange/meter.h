@@ -22,7 +22,7 @@ struct EdgeBytes {
 class ByteLedger {
  public:
   EdgeBytes& on(int from, int to) { return edges_[{from, to}]; }
-  /// What a worker sends in all-reduces and all-gathers. It stands on the edge from the worker to itself, instead of on n - 1 edges.
+  /// A worker's payload in all-reduces and all-gathers. It stands on the edge from the worker to itself, instead of on n - 1 edges.
   EdgeBytes& to_all(int from) { return on(from, from); }
   const std::map<topology::Edge, EdgeBytes>& edges() const { return edges_; }
 

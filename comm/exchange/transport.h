@@ -31,7 +31,7 @@ struct Message {
 
 struct ChannelPlan;
 
-/// What all ranks know about one channel's messages in a round.
+/// The facts that all ranks know about one channel's messages in a round.
 struct Route {
   const ChannelPlan* plan;  ///< must stay at its address as long as the transport is used
   int64_t most_bytes;       ///< of a message
