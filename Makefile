@@ -48,9 +48,9 @@ WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/c
 LOCAL_MAKE = $(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=)
 
 # Command prefix that pauses every campaign on this machine while the command runs.
-PAUSING = python3 -Bm jobs.idle
+PAUSING = python3 -Bm skewbench.jobs.run.idle
 
-RUN_TESTS = $(PYTHON) -m jobs.run_tests --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
+RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --build $(BUILD) --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
 # $(call build_tests,OPTIONS): the recipe that builds what the chosen tests need. Under -n it must not start Python.
 build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS))),,run)), \
   $(RUN_TESTS) $(1) --targets | xargs -r $(PARALLEL_MAKE),$(PARALLEL_MAKE) $(BUILD)/bin/python programs tests)
@@ -58,8 +58,8 @@ build_tests = $(if $(and $(ONLY),$(if $(findstring n,$(firstword -$(MAKEFLAGS)))
 ## Start
 .PHONY: run test test-slurm test-full
 run: driver ## set up, build, train a first sweep, print its table
-	$(PYTHON) -m jobs.sweep run jobs/sweeps/first.toml --build $(BUILD) $(SET_DATA); code=$$?; \
-	$(PYTHON) -m analysis.report --sweep jobs/sweeps/first.toml && exit $$code
+	$(PYTHON) -m skewbench.jobs.run.runner run jobs/sweeps/first.toml --build $(BUILD) $(SET_DATA); code=$$?; \
+	$(PYTHON) -m skewbench.analysis.report.report --sweep jobs/sweeps/first.toml && exit $$code
 
 test: setup ## set up, build, run all tests; ONLY=REGEX filters them
 	+$(call build_tests)
@@ -92,12 +92,12 @@ venv:
 	$(call set_up,all_but_python)
 
 python: venv ## set up PyTorch for --task; PYTHON=PATH uses your own
-	PYTHONPATH=$(call quote,$(PYTHONPATH)) $(PYTHON) -Em jobs.python_setup --build $(BUILD) --python=$(call quote,$(TASK_PYTHON))
+	PYTHONPATH=$(call quote,$(PYTHONPATH)) $(PYTHON) -Em skewbench.jobs.setup.python_setup --build $(BUILD) --python=$(call quote,$(TASK_PYTHON))
 
 # A build for other processors shares the interpreter of the build folder PYTHON_OF.
 $(BUILD)/bin/python: always
 	mkdir -p $(@D)
-	$(if $(PYTHON_OF),ln -sfr $(PYTHON_OF)/bin/python $@,$(PYTHON) -m jobs.python_setup --build $(BUILD) --for-tests)
+	$(if $(PYTHON_OF),ln -sfr $(PYTHON_OF)/bin/python $@,$(PYTHON) -m skewbench.jobs.setup.python_setup --build $(BUILD) --for-tests)
 
 driver:
 	$(call set_up,gtest benchmark tools $(if $(filter run,$(MAKECMDGOALS)),,fashion_mnist))
@@ -131,22 +131,22 @@ bundle: ## pack programs, tests and libraries for a bare machine
 
 packed: $(if $(and $(filter packed,$(MAKECMDGOALS)),$(CAN_BUNDLE)),$(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS))
 	$(if $^,,$(error make bundle needs x86-64, no SANITIZE and Open MPI; name its compiler with MPICXX=mpicxx.openmpi))
-	CXX='$(CXX)' python3 -m jobs.bundle.pack --build $(BUILD) --out $(ARCHIVE) --toolkit '$(CUDA_HOME)' $^
+	CXX='$(CXX)' python3 -m skewbench.jobs.bundle.pack --build $(BUILD) --out $(ARCHIVE) --toolkit '$(CUDA_HOME)' $^
 
 ## Train; SWEEP=jobs/sweeps/NAME.toml
 .PHONY: data
 data: venv ## fetch DATASET=cifar10|cifar100; FROM=PATH uses your copy
-	$(PYTHON) partitions/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)' --into=$(call quote,$(call absolute,$(DATA)))
+	$(PYTHON) partitions/tools/fetch.py '$(DATASET)' --from="$$FROM" --mirror='$(MIRROR)' --into=$(call quote,$(call absolute,$(DATA)))
 
 .PHONY: sweep status slurm tune report compare table
 SET_DATA = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 sweep: driver ## run or resume SWEEP; AGAIN=all|PATTERN reruns old results
 	$(if $(SWEEP),,$(error make sweep needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) -m jobs.sweep run $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again $(call quote,$(AGAIN)))
+	$(PYTHON) -m skewbench.jobs.run.runner run $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again $(call quote,$(AGAIN)))
 
 status: venv ## progress of SWEEP, here or in Slurm
 	$(if $(SWEEP),,$(error make status needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) -m jobs.sweep status $(call quote,$(SWEEP)) --build $(BUILD)
+	$(PYTHON) -m skewbench.jobs.run.runner status $(call quote,$(SWEEP)) --build $(BUILD)
 
 slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	$(if $(and $(SWEEP),$(CLUSTER)),,$(error make slurm needs SWEEP=jobs/sweeps/NAME.toml and CLUSTER=jobs/clusters/NAME.toml))
@@ -155,19 +155,19 @@ slurm: ## submit SWEEP to CLUSTER=FILE; DRY_RUN=1 prints the scripts
 	+march=$$(sed -n 's/^march *= *"\([^"]*\)".*/\1/p' $(call quote,$(CLUSTER))); \
 	[ -z "$$march" ] || $(PARALLEL_MAKE) BUILD=$(BUILD)-$$march MARCH=$$march $(BUILD)-$$march/bin/train \
 	  $(if $(wildcard $(BUILD)/bin/python),PYTHON_OF=$(BUILD) $(BUILD)-$$march/bin/python)
-	$(PYTHON) -m jobs.slurm $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
+	$(PYTHON) -m skewbench.jobs.run.slurm $(call quote,$(SWEEP)) $(call quote,$(CLUSTER)) --build $(BUILD) $(SET_DATA) $(if $(DRY_RUN),--dry-run)
 
 tune: driver ## choose the learning rates of SWEEP
 	$(if $(SWEEP),,$(error make tune needs SWEEP=jobs/sweeps/NAME.toml))
-	$(PYTHON) -m jobs.tune $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA)
+	$(PYTHON) -m skewbench.jobs.run.tune $(call quote,$(SWEEP)) --build $(BUILD) $(SET_DATA)
 
 .PHONY: claims
 claims: driver ## test the papers' claims; CLAIM=NAME chooses one
-	$(PYTHON) -m jobs.claims $(CLAIM) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again)
+	$(PYTHON) -m skewbench.jobs.run.claims $(CLAIM) --build $(BUILD) $(SET_DATA) $(if $(AGAIN),--again)
 
 .PHONY: campaign
 campaign: driver ## run the queue; HOURS=, ITEMS=, CLUSTER=, DRY_RUN=1, CHECK=1
-	DEPS=$(call quote,$(DEPS)) exec $(PYTHON) -m jobs.campaign --build $(BUILD) $(SET_DATA) --items=$(call quote,$(ITEMS)) \
+	DEPS=$(call quote,$(DEPS)) exec $(PYTHON) -m skewbench.jobs.run.campaign --build $(BUILD) $(SET_DATA) --items=$(call quote,$(ITEMS)) \
 	  --hours=$(call quote,$(or $(HOURS),inf)) --cluster=$(call quote,$(call absolute,$(CLUSTER))) \
 	  $(if $(PRIORITY),--priority=$(PRIORITY)) $(if $(CHECK),--check) $(if $(DRY_RUN),--dry-run)
 
@@ -178,66 +178,66 @@ run report compare table: export SKEWBENCH_BUILD = $(BUILD)
 how = $(if $(METRIC),--metric $(METRIC)) $(if $(CLOCK),--clock $(CLOCK))
 report: venv ## table, figures and report of SWEEP; METRIC=, CLOCK=
 	$(present_driver)
-	$(PYTHON) -m analysis.report --sweep $(call quote,$(or $(SWEEP),jobs/sweeps/first.toml)) $(how)
+	$(PYTHON) -m skewbench.analysis.report.report --sweep $(call quote,$(or $(SWEEP),jobs/sweeps/first.toml)) $(how)
 
 compare: venv ## the same for RUNS="a.h5 b.h5 folder", into OUT=DIR
 	$(if $(RUNS),,$(error make compare needs RUNS="FILE.h5 FOLDER ..."))
 	$(present_driver)
-	$(PYTHON) -m analysis.report --runs $(RUNS) $(if $(OUT),--out $(call quote,$(OUT))) $(how)
+	$(PYTHON) -m skewbench.analysis.report.report --runs $(RUNS) $(if $(OUT),--out $(call quote,$(OUT))) $(how)
 
 .PHONY: scoreboard tables rerun
 scoreboard: venv ## published results that agree, are off or are undecided
-	$(PYTHON) -m analysis.scoreboard
+	$(PYTHON) -m skewbench.analysis.papers.scoreboard
 
 .PHONY: lost
 lost: venv ## accuracy lost against exact averaging, by skew
-	$(PYTHON) -m analysis.accuracy_lost steps && echo
-	$(PYTHON) -m analysis.accuracy_lost bytes
-	$(PYTHON) -m analysis.accuracy_lost --figure results/summaries/accuracy_lost.svg
+	$(PYTHON) -m skewbench.analysis.papers.accuracy_lost steps && echo
+	$(PYTHON) -m skewbench.analysis.papers.accuracy_lost bytes
+	$(PYTHON) -m skewbench.analysis.papers.accuracy_lost --figure results/summaries/accuracy_lost.svg
 
 .PHONY: streams
 STREAMS_SWEEP = jobs/sweeps/scadles-streams.toml
 STREAMS_RUNS  = results/summaries/scadles-streams.csv
 streams: driver ## run ScaDLES's stream figures, and rewrite their page
-	$(PYTHON) -m jobs.sweep run $(STREAMS_SWEEP) --build $(BUILD) --again all
+	$(PYTHON) -m skewbench.jobs.run.runner run $(STREAMS_SWEEP) --build $(BUILD) --again all
 	rm -f $(STREAMS_RUNS)
-	SKEWBENCH_BUILD=$(BUILD) $(PYTHON) -m analysis.table --sweep $(STREAMS_SWEEP) --save $(STREAMS_RUNS) >/dev/null
-	$(PYTHON) -m analysis.docs results/summaries/scadles-streams.md
+	SKEWBENCH_BUILD=$(BUILD) $(PYTHON) -m skewbench.analysis.report.table --sweep $(STREAMS_SWEEP) --save $(STREAMS_RUNS) >/dev/null
+	$(PYTHON) -m skewbench.jobs.dev.docs results/summaries/scadles-streams.md
 
 tables: venv ## list the published tables and what each costs
-	$(PYTHON) -m analysis.papers
+	$(PYTHON) -m skewbench.analysis.papers.papers
 
 table: venv ## published values of TABLE=NAME and ours; CELL=ROW/COLUMN
 	$(if $(TABLE),,$(error make table needs TABLE=NAME, a file of analysis/tables/))
 	$(present_driver)
-	$(PYTHON) -m analysis.table --table $(TABLE) $(if $(CELL),--cell $(call quote,$(CELL)))
+	$(PYTHON) -m skewbench.analysis.report.table --table $(TABLE) $(if $(CELL),--cell $(call quote,$(CELL)))
 
 rerun: driver ## run LINE=N of the campaign's CSV again, and compare
 	$(if $(LINE),,$(error make rerun needs LINE=N, which make table TABLE=NAME CELL=ROW/COLUMN prints))
-	$(PYTHON) -m jobs.rerun $(call quote,$(LINE)) --build $(BUILD) $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
+	$(PYTHON) -m skewbench.jobs.run.rerun $(call quote,$(LINE)) --build $(BUILD) $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
 
 .PHONY: compare-comm
 compare-comm: venv ## compare comm_bench results: A=FILE.h5 B=FILE.h5
 	$(if $(and $(A),$(B)),,$(error make compare-comm needs A=FILE.h5 and B=FILE.h5))
-	$(PYTHON) -m analysis.compare_comm $(call quote,$(A)) $(call quote,$(B))
+	$(PYTHON) -m skewbench.analysis.comm.compare_comm $(call quote,$(A)) $(call quote,$(B))
 
 ## Measure
 .PHONY: bench-train
 bench-train: build ## speed of whole steps, memory, start-up
-	$(PAUSING) $(PYTHON) -m jobs.bench_train --build $(BUILD) $(if $(DATA),--data '$(DATA)')
+	$(PAUSING) $(PYTHON) -m skewbench.jobs.measure.bench_train --build $(BUILD) $(if $(DATA),--data '$(DATA)')
 
 .PHONY: bench-pytorch
 bench-pytorch: driver ## compare speed with PyTorch; MODEL=, DEVICE=, PYTHON=
 	+$(LOCAL_MAKE) $(BUILD)/bin/bench_train
-	$(PAUSING) $(if $(TASK_PYTHON),env PYTHONPATH=$(call quote,$(PYTHONPATH))) $(PYTHON) -Em jobs.bench_pytorch --build $(BUILD) \
+	$(PAUSING) $(if $(TASK_PYTHON),env PYTHONPATH=$(call quote,$(PYTHONPATH))) $(PYTHON) -Em skewbench.jobs.measure.bench_pytorch --build $(BUILD) \
 	  $(addprefix --device=,$(DEVICE)) --python=$(call quote,$(TASK_PYTHON)) $(MODEL)
 
 .PHONY: bench-comm
 bench-comm: ## cost of exchanging with neighbours; RANKS=N, OPTIONS=
 	$(call set_up,onednn gtest benchmark fashion_mnist tools)
 	+$(LOCAL_MAKE) $(BUILD)/bin/comm_bench
-	$(PAUSING) $(PYTHON) -m jobs.bench_comm --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
-	$(PYTHON) -m analysis.comm_figure $(BUILD)/bench/comm.h5
+	$(PAUSING) $(PYTHON) -m skewbench.jobs.measure.bench_comm --build $(BUILD) $(if $(RANKS),-np $(RANKS)) --out $(BUILD)/bench/comm $(OPTIONS)
+	$(PYTHON) -m skewbench.analysis.comm.comm_figure $(BUILD)/bench/comm.h5
 
 ## Develop
 .PHONY: format lint clean
@@ -248,20 +248,20 @@ format: ## format C++ and CUDA sources
 
 lint: ## check the repository's rules and formatting
 	$(call set_up,all_but_python) format
-	python3 -m jobs.lint --formatter $(FORMATTER)
+	python3 -m skewbench.jobs.dev.lint --formatter $(FORMATTER)
 
 .PHONY: docs
 docs: venv ## regenerate the numbers in the documentation; CHECK=1
-	$(PYTHON) -m analysis.docs $(if $(CHECK),--check)
+	$(PYTHON) -m skewbench.jobs.dev.docs $(if $(CHECK),--check)
 
 .PHONY: answers
 answers: driver ## rewrite the known answers in results/answers.csv
-	$(PYTHON) -m jobs.answers --build $(BUILD)
+	$(PYTHON) -m skewbench.jobs.dev.answers --build $(BUILD)
 
 .PHONY: same-bits
 same-bits: driver ## compare ten runs with those of REVISION=HEAD, bit for bit
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
-	$(PYTHON) jobs/same_bits.py $(call quote,$(or $(REVISION),HEAD)) --build $(BUILD) --devices host $(if $(NVCC),cuda)
+	$(PYTHON) jobs/dev/same_bits.py $(call quote,$(or $(REVISION),HEAD)) --build $(BUILD) --devices host $(if $(NVCC),cuda)
 
 compile_commands.json: ## the compilation database, for editors
 

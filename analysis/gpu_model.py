@@ -10,7 +10,7 @@ The predicted time is the largest of four lower bounds, so a kernel can only be 
 from dataclasses import dataclass
 from pathlib import Path
 
-from analysis.toml_file import read_toml
+from skewbench.analysis.sweeps.toml_file import read_toml
 
 WARP = 32
 

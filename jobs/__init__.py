@@ -1,3 +1,1 @@
-"""Launchers for runs, sweeps and tests."""
-
-import analysis  # shields the program from the user's PYTHONPATH and locale
+"""Starts processes: the command, the runner, benchmarks and Slurm jobs."""

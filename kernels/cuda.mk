@@ -16,16 +16,16 @@ test-gpu: ## all CUDA tests on a GPU; both write results/gpu/
 bench-gpu: private PHASES = kernels,steps,pytorch,ncu
 test-gpu: private PHASES = train,tests,sanitizer
 bench-gpu test-gpu:
-	$(if $(NVCC),python3 -m jobs.gpu.gpu_run,echo '$@: there is no nvcc, so there are no CUDA kernels to run' >&2; exit 1)
+	$(if $(NVCC),python3 -m skewbench.jobs.gpu.gpu_run,echo '$@: there is no nvcc, so there are no CUDA kernels to run' >&2; exit 1)
 	$(REPORT_MISSING_LIBRARIES)
 	+$(PARALLEL_MAKE) $(PROGRAMS) $(if $(filter test-gpu,$@),$(GPU_TESTS))
-	$(PAUSING) python3 -m jobs.gpu.gpu_run $(BUILD) --full --minutes 120 --phases $(PHASES) --out results/gpu \
+	$(PAUSING) python3 -m skewbench.jobs.gpu.gpu_run $(BUILD) --full --minutes 120 --phases $(PHASES) --out results/gpu \
 	  $(if $(TASK_PYTHON),--python $(call quote,$(TASK_PYTHON))) $(OPTIONS)
 
 cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
 	$(if $(NVCC),$(KERNEL_COUNTS) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
-	$(PYTHON) -m jobs.gpu.cuda_report --build $(BUILD) --json $(BUILD)/cuda/report.json
+	$(PYTHON) -m skewbench.jobs.gpu.cuda_report --build $(BUILD) --json $(BUILD)/cuda/report.json
 
 .PHONY: bench-cuda-on-cpu
 bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## time translated kernels against plain C++

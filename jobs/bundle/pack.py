@@ -10,20 +10,32 @@ import sys
 import tempfile
 from pathlib import Path
 
-from jobs import launch
-from jobs.gpu import gpu_run
-from jobs.run_tests import ROOT
+from skewbench import Error
+from skewbench.jobs.dev.run_tests import ROOT
+from skewbench.jobs.gpu import gpu_run
+from skewbench.jobs.run import launch
 
 TOOLS = ("cat", "date", "grep", "mkdir", "nproc", "rm", "tail", "timeout")  # what gpu_day calls
-SOURCES = ("LICENSE", "bench/kernels/shapes/*", "bench/python/skewbench/*.py", "jobs/gpu/gpu_day", "jobs/bundle/start.sh",
-           "analysis/__init__.py",
-           *(f"jobs/{name}.py" for name in ("__init__", "bootstrap", "launch", "python_setup", "bench_pytorch", "pytorch_steps")))
+SOURCES = (
+    "LICENSE",
+    "bench/kernels/shapes/*",
+    "bench/python/skewbench/*.py",
+    "jobs/gpu/gpu_day",
+    "jobs/bundle/start.sh",
+    "analysis/__init__.py",
+    *(
+        f"jobs/{name}.py"
+        for name in ("__init__", "bootstrap", "launch", "python_setup", "bench_pytorch", "pytorch_steps")
+    ),
+)
 GLIBC = re.compile(r"lib(c|m|mvec|dl|rt|pthread|util|resolv)\.so")
 COMPILER = re.compile(r"lib(stdc\+\+|gcc_s|gomp)\.so")
 NVIDIA = re.compile(r"lib(cudnn|nccl|cuda)\.so")
 # Components for networks, schedulers, files and OpenSHMEM.
-UNUSED_COMPONENT = re.compile(r"ucx|uct|ofi|openib|psm|slurm|flux|jsm|gridengine|rsh|netlink|monitoring"
-                              r"|mca_(mtl|io|fs|fbtl|fcoll|sharedfp|atomic|memheap|scoll|spml|sshmem)_|pml_cm|btl_(sm|tcp)")
+UNUSED_COMPONENT = re.compile(
+    r"ucx|uct|ofi|openib|psm|slurm|flux|jsm|gridengine|rsh|netlink|monitoring"
+    r"|mca_(mtl|io|fs|fbtl|fcoll|sharedfp|atomic|memheap|scoll|spml|sshmem)_|pml_cm|btl_(sm|tcp)"
+)
 COMPILED_IN = ("libgtest-dev", "libcli11-dev")
 # Programs share most of their code, so the dictionary must span several. Hash chains are much faster than trees on such repeats.
 XZ = "xz -T1 --lzma2=dict=64MiB,mf=hc4,mode=normal,nice=64,depth=16"
@@ -38,7 +50,9 @@ root=$(CDPATH= cd -P -- "${{self%/*}}/{up}" && pwd) || exit
 
 
 def output(*command, check=True, **options):
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=check, env={**os.environ, "LC_ALL": "C"}, **options).stdout
+    return subprocess.run(
+        command, stdout=subprocess.PIPE, text=True, check=check, env={**os.environ, "LC_ALL": "C"}, **options
+    ).stdout
 
 
 def libraries_of(files):
@@ -77,16 +91,34 @@ class Bundle:
     def add_mpi(self, driver):
         """Adds mpirun and the components for one host. Returns their originals."""
         mpirun = Path(shutil.which(launch.find_launcher(driver).command[0])).resolve()
-        paths = dict(re.findall(r"^path:(\w+):(.*)", output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable"), re.M))
-        parts = {path: "openmpi" for path in Path(paths["pkglibdir"]).glob("mca_*.so") if not UNUSED_COMPONENT.search(path.name)}
+        paths = dict(
+            re.findall(r"^path:(\w+):(.*)", output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable"), re.M)
+        )
+        parts = {
+            path: "openmpi"
+            for path in Path(paths["pkglibdir"]).glob("mca_*.so")
+            if not UNUSED_COMPONENT.search(path.name)
+        }
         launchers = {"mpirun": mpirun}
         if b"OMPI_PRTERUN" in mpirun.read_bytes():  # Open MPI 5 hands over to PRRTE
-            launchers["prterun"] = Path(shutil.which("prterun", path=f"{mpirun.parent}:{os.environ['PATH']}") or "prterun")
-        pmix = [path.resolve() for name, path in libraries_of([*launchers.values(), *parts]).items() if name.startswith("libpmix")]
+            launchers["prterun"] = Path(
+                shutil.which("prterun", path=f"{mpirun.parent}:{os.environ['PATH']}") or "prterun"
+            )
+        pmix = [
+            path.resolve()
+            for name, path in libraries_of([*launchers.values(), *parts]).items()
+            if name.startswith("libpmix")
+        ]
         for beside in (*pmix, Path(paths["pkglibdir"])):
-            parts |= {path: "pmix" for path in beside.parent.glob("pmix/*.so") if not UNUSED_COMPONENT.search(path.name)}
+            parts |= {
+                path: "pmix" for path in beside.parent.glob("pmix/*.so") if not UNUSED_COMPONENT.search(path.name)
+            }
         self.loaded += [self.carry(path, f"lib/{folder}/{path.name}") for path, folder in parts.items()]
-        folders = [Path(paths["pkgdatadir"]), Path(paths["datadir"], "prte"), *(path.parents[1] / "share/pmix" for path in pmix)]
+        folders = [
+            Path(paths["pkgdatadir"]),
+            Path(paths["datadir"], "prte"),
+            *(path.parents[1] / "share/pmix" for path in pmix),
+        ]
         for text in (path for folder in folders for path in folder.glob("help-*.txt")):
             shutil.copy(text, self.place(f"share/openmpi/{text.name}"))
         for name, path in launchers.items():
@@ -97,13 +129,26 @@ class Bundle:
     def add_libraries(self, programs):
         """Adds the libraries of `programs`, and TOOLS with theirs."""
         needed, tools = libraries_of(programs), [shutil.which(name) for name in TOOLS]
-        for name in ("libdl.so.2", "librt.so.1", "libpthread.so.0", "libutil.so.1"):  # the driver must not get those of another glibc
+        for name in (
+            "libdl.so.2",
+            "librt.so.1",
+            "libpthread.so.0",
+            "libutil.so.1",
+        ):  # the driver must not get those of another glibc
             needed[name] = needed["libc.so.6"].with_name(name)
         for name, path in (libraries_of(tools) | needed).items():
             if NVIDIA.match(name):
                 self.add_placeholder(name, path)
                 continue
-            folder = "glibc" if GLIBC.match(name) else "compiler" if COMPILER.match(name) else "common" if name in needed else "tools"
+            folder = (
+                "glibc"
+                if GLIBC.match(name)
+                else "compiler"
+                if COMPILER.match(name)
+                else "common"
+                if name in needed
+                else "tools"
+            )
             copy = self.carry(path, f"lib/{folder}/{name}")
             self.loaded += [copy] * (folder == "common")
         self.carry("/lib64/ld-linux-x86-64.so.2", "libexec/bin/ld.so")
@@ -116,9 +161,22 @@ class Bundle:
         functions = re.findall(rf" [TW] ({NVIDIA.match(name)[1]}\w+)", output("nm", "-D", path))
         refuse = f'fputs("{name} is not installed\\n", stderr); exit(1);'
         source = "#include <stdio.h>\n#include <stdlib.h>\n" + "".join(
-            f"long {function}(void) {{ {'return 0;' if function.endswith('GetVersion') else refuse} }}\n" for function in functions)
-        output(*shlex.split(os.environ.get("CXX", "g++")), "-shared", "-fPIC", "-s", f"-Wl,--as-needed,--default-symver,-soname,{name}",
-               "-x", "c", "-", "-o", self.place(f"lib/absent/{name}/{name}"), input=source)
+            f"long {function}(void) {{ {'return 0;' if function.endswith('GetVersion') else refuse} }}\n"
+            for function in functions
+        )
+        output(
+            *shlex.split(os.environ.get("CXX", "g++")),
+            "-shared",
+            "-fPIC",
+            "-s",
+            f"-Wl,--as-needed,--default-symver,-soname,{name}",
+            "-x",
+            "c",
+            "-",
+            "-o",
+            self.place(f"lib/absent/{name}/{name}"),
+            input=source,
+        )
 
     def write_probes(self):
         """Lists a few files for start.sh: a system that can load these can load all."""
@@ -128,22 +186,33 @@ class Bundle:
             for family, number in re.findall(r" (GLIBC|GLIBCXX|CXXABI|GCC|G?OMP)_([\d.]+)$", needs, re.M):
                 if (version := [*map(int, number.split("."))]) > newest.get(family, [[]])[0]:
                     newest[family] = version, str(path.relative_to(self.root))
-        self.place("lib/probes").write_text("\n".join(sorted({"libexec/bin/train", *(name for _, name in newest.values())})) + "\n")
+        self.place("lib/probes").write_text(
+            "\n".join(sorted({"libexec/bin/train", *(name for _, name in newest.values())})) + "\n"
+        )
 
     def add_licences(self, toolkit):
         """Copies the licences that dpkg and the CUDA toolkit provide. Returns the files for which there is none."""
+
         def spellings(path):
             return {str(path.resolve()), str(path.resolve()).removeprefix("/usr")}
 
         def query(*words):
-            return output("dpkg-query", *words, check=False, stderr=subprocess.DEVNULL) if shutil.which("dpkg-query") else ""
+            return (
+                output("dpkg-query", *words, check=False, stderr=subprocess.DEVNULL)
+                if shutil.which("dpkg-query")
+                else ""
+            )
 
         listing = query("-S", *(name for path in self.foreign for name in spellings(path)))
         owners = {path: package for package, path in re.findall(r"^([\w.+-]+)\S*: (/.*)", listing, re.M)}
         texts = {package: Path("/usr/share/doc", package, "copyright") for package in {*owners.values(), *COMPILED_IN}}
         texts = {package: path for package, path in texts.items() if path.exists()}
         unknown = [path.name for path in self.foreign if not any(owners.get(name) in texts for name in spellings(path))]
-        index = query("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts) if texts else ""
+        index = (
+            query("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
+            if texts
+            else ""
+        )
         if toolkit:
             found = [*Path(toolkit).glob("EULA.txt"), *Path(toolkit).glob("*/nvidia_cuda_runtime*/**/License.txt")]
             texts |= {"cuda-runtime": path for path in found}
@@ -152,8 +221,10 @@ class Bundle:
         for name, path in texts.items():
             shutil.copy(path, self.place(f"licences/{name}"))
         system = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())[1]
-        self.place("licences/INDEX").write_text(f"From {system}, which publishes the sources.\n\n{index}"
-                                                + "".join(f"{name}: no licence found\n" for name in unknown))
+        self.place("licences/INDEX").write_text(
+            f"From {system}, which publishes the sources.\n\n{index}"
+            + "".join(f"{name}: no licence found\n" for name in unknown)
+        )
         return unknown
 
 
@@ -170,15 +241,21 @@ def fill(bundle, build, programs, toolkit):
         bundle.add_program(program, str(program.relative_to(build)))
     bundle.add_libraries(programs + bundle.add_mpi(build / "bin/train"))
     bundle.write_probes()
-    for source in (path for pattern in SOURCES for path in ROOT.glob(pattern) if not path.stem.endswith(("_test", "_fixture"))):
+    for source in (
+        path for pattern in SOURCES for path in ROOT.glob(pattern) if not path.stem.endswith(("_test", "_fixture"))
+    ):
         shutil.copy(source, bundle.place(source.relative_to(ROOT)))
-    bundle.place("README.md").write_text((ROOT / "jobs/bundle/usage.md").read_text().replace("@CUDA@", cuda_requirement(toolkit)))
+    bundle.place("README.md").write_text(
+        (ROOT / "jobs/bundle/usage.md").read_text().replace("@CUDA@", cuda_requirement(toolkit))
+    )
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
     bundle.place("libexec/bin/revision").write_text(" ".join(gpu_run.revision()) + "\n")
     gpu_run.write_test_list(bundle.root)
     if unknown := bundle.add_licences(toolkit):
-        print(f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass the archive on")
+        print(
+            f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass the archive on"
+        )
 
 
 def main(arguments):
@@ -192,12 +269,23 @@ def main(arguments):
     try:
         with tempfile.TemporaryDirectory(dir=options.out.parent) as folder:
             fill(Bundle(Path(folder, "skewbench")), options.build, options.programs, options.toolkit)
-            output("tar", "-c", *["-I", XZ] * (options.out.suffix == ".xz"), "--sort=name", "--owner=0", "--group=0", "--mode=a+rX",
-                   "-f", "archive", "skewbench", cwd=folder)
+            output(
+                "tar",
+                "-c",
+                *["-I", XZ] * (options.out.suffix == ".xz"),
+                "--sort=name",
+                "--owner=0",
+                "--group=0",
+                "--mode=a+rX",
+                "-f",
+                "archive",
+                "skewbench",
+                cwd=folder,
+            )
             os.replace(Path(folder, "archive"), options.out)
     except subprocess.CalledProcessError as error:
         sys.exit(f"bundle: {error.cmd[0]} ended with exit code {error.returncode}")
-    except (OSError, launch.LaunchError) as error:
+    except (OSError, Error) as error:
         sys.exit(f"bundle: {error}")
     print(f"{options.out}: {len(options.programs)} programs, {options.out.stat().st_size / 1e6:.1f} MB")
     print(cuda_requirement(options.toolkit))

@@ -1,4 +1,4 @@
-"""Reports resource usage and memory traffic of CUDA kernels without a GPU: python -m jobs.gpu.cuda_report [--build build] [--only REGEX]
+"""Reports resource usage and memory traffic of CUDA kernels without a GPU: python -m skewbench.jobs.gpu.cuda_report [--build build] [--only REGEX]
 
 The first table shows registers, spills, stack, shared memory, occupancy, global access widths and tensor-core instructions, as
 reported by nvcc, ptxas, cuobjdump and nvdisasm. The exit code is 1 if a kernel violates kernels/resources.toml.
@@ -15,10 +15,10 @@ import sys
 from dataclasses import fields, is_dataclass
 from pathlib import Path
 
-from analysis import gpu_model
-from jobs.gpu import cuda_resources, cuda_tools
+from skewbench.analysis import gpu_model
+from skewbench.jobs.gpu import cuda_resources, cuda_tools
+from skewbench.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 
 def launches_of(counts):
     """Returns {mangled kernel: its launches} over all counted cases."""
@@ -43,18 +43,50 @@ def occupancy_of(kernel, gpus, launches):
 
 
 def resource_rows(kernels, gpus, launches):
-    yield ("kernel", "arch", "regs", "spill", "stack", "smem", "threads", "occup.", "by", "slots", "instr.", "loads", "stores", "tensor",
-           "")
+    yield (
+        "kernel",
+        "arch",
+        "regs",
+        "spill",
+        "stack",
+        "smem",
+        "threads",
+        "occup.",
+        "by",
+        "slots",
+        "instr.",
+        "loads",
+        "stores",
+        "tensor",
+        "",
+    )
     yield ("", "", "", "[B]", "[B]", "[B]", "", "[%]", "", "/step", "", "[n x B]", "[n x B]", "", "")
     for kernel in sorted(kernels, key=lambda kernel: (kernel.folder, kernel.name, kernel.architecture)):
         usage, found = kernel.usage, occupancy_of(kernel, gpus, launches)
         threads, dynamic, occupancy = found or (0, 0, None)
-        tensor = " ".join(f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}" for opcode, number in kernel.code.tensor.items())
-        machine = (usage.registers, usage.spill_stores + usage.spill_loads, usage.stack, usage.shared + dynamic, threads or "?",
-                   f"{100 * occupancy.share:.0f}" if occupancy else "?", occupancy.limit if occupancy else "", kernel.code.slots or "-")
-        yield (kernel.name, kernel.architecture, *(machine if kernel.architecture != cuda_resources.PTX else ("",) * len(machine)),
-               kernel.code.instructions, cuda_resources.histogram(kernel.loop_loads),
-               cuda_resources.histogram(kernel.loop_stores), tensor or "-", "NOT AS EXPECTED" if kernel.problems else "ok")
+        tensor = " ".join(
+            f"{number}x{opcode.removeprefix('HMMA.mma.sync.aligned.')}" for opcode, number in kernel.code.tensor.items()
+        )
+        machine = (
+            usage.registers,
+            usage.spill_stores + usage.spill_loads,
+            usage.stack,
+            usage.shared + dynamic,
+            threads or "?",
+            f"{100 * occupancy.share:.0f}" if occupancy else "?",
+            occupancy.limit if occupancy else "",
+            kernel.code.slots or "-",
+        )
+        yield (
+            kernel.name,
+            kernel.architecture,
+            *(machine if kernel.architecture != cuda_resources.PTX else ("",) * len(machine)),
+            kernel.code.instructions,
+            cuda_resources.histogram(kernel.loop_loads),
+            cuda_resources.histogram(kernel.loop_stores),
+            tensor or "-",
+            "NOT AS EXPECTED" if kernel.problems else "ok",
+        )
 
 
 def traffic_rows(counts, gpus, tensor_kernels):
@@ -78,8 +110,10 @@ def print_table(rows):
     rows = [tuple(map(str, row)) for row in rows]
     widths = [max(len(row[i]) for row in rows) for i in range(len(rows[0]))]
     for row in rows:
-        cells = [cell.ljust(width) if i == 0 or not re.match(r"[\d.]+$", cell) else cell.rjust(width)
-                 for i, (cell, width) in enumerate(zip(row, widths))]
+        cells = [
+            cell.ljust(width) if i == 0 or not re.match(r"[\d.]+$", cell) else cell.rjust(width)
+            for i, (cell, width) in enumerate(zip(row, widths))
+        ]
         print("  ".join(cells).rstrip())
 
 
@@ -95,7 +129,9 @@ def plain(value):
 
 
 def main(arguments):
-    parser = argparse.ArgumentParser(description="Reports resource usage and memory traffic of CUDA kernels without a GPU.")
+    parser = argparse.ArgumentParser(
+        description="Reports resource usage and memory traffic of CUDA kernels without a GPU."
+    )
     parser.add_argument("--build", default="build", help="the build folder [build]")
     parser.add_argument("--only", default="", metavar="REGEX", help="only kernels whose name matches")
     parser.add_argument("--json", metavar="FILE", help="also write both tables to FILE")
@@ -115,20 +151,27 @@ def main(arguments):
     counts = json.loads(counts_file.read_text()) if counts_file.exists() else []
     shown = [kernel for kernel in kernels if re.search(options.only, kernel.name)]
     gpus = gpu_model.load_gpus()
-    print("# Resources. loads, stores: global accesses in loops, number x bytes. Occupancy: documented limits of A100 and H100.")
+    print(
+        "# Resources. loads, stores: global accesses in loops, number x bytes. Occupancy: documented limits of A100 and H100."
+    )
     print_table(resource_rows(shown, gpus, launches_of(counts)))
     if counts:
         tensor_kernels = {kernel.mangled for kernel in kernels if kernel.code.tensor}
         cases = [case for case in counts if re.search(options.only, case["case"])]
-        print("\n# Traffic counted on the CPU. Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU.")
-        print("# minimum: bytes that any version must move. requested: bytes that threads load and store. Caches serve the difference.")
+        print(
+            "\n# Traffic counted on the CPU. Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU."
+        )
+        print(
+            "# minimum: bytes that any version must move. requested: bytes that threads load and store. Caches serve the difference."
+        )
         print_table(traffic_rows(cases, gpus, tensor_kernels))
         counted = {launch["kernel"] for case in counts for launch in case["launches"]}
         if uncounted := sorted({kernel.name for kernel in shown if kernel.mangled not in counted}):
             print(f"# Not launched by any case above: {', '.join(uncounted)}")
     if options.json:
-        Path(options.json).write_text(json.dumps({"schema": 1, "kernels": [plain(kernel) for kernel in kernels], "counts": counts},
-                                                 indent=1))
+        Path(options.json).write_text(
+            json.dumps({"schema": 1, "kernels": [plain(kernel) for kernel in kernels], "counts": counts}, indent=1)
+        )
     print()
     for problem in problems:
         print(f"NOT AS EXPECTED  {problem}")

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
-from jobs.gpu import cuda_tools, ptx_text, sass
+from skewbench.jobs.gpu import cuda_tools, ptx_text, sass
 
 try:
     import tomllib
@@ -25,8 +25,16 @@ except ImportError:  # before Python 3.11
     import tomli as tomllib
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
-KEYS = {"loads": int, "stores": int, "load_share": float, "store_share": float, "unrolled": bool, "tensor": str, "registers": int,
-        "slots": int}
+KEYS = {
+    "loads": int,
+    "stores": int,
+    "load_share": float,
+    "store_share": float,
+    "unrolled": bool,
+    "tensor": str,
+    "registers": int,
+    "slots": int,
+}
 CODE_KEYS = set(KEYS) - {"registers"}
 
 
@@ -69,22 +77,53 @@ def read_file(source, kept, expected=None):
     limits, functions = cuda_tools.block_limits(text), ptx_text.parse(text)
     names = cuda_tools.demangle(functions)
     needs_code = expected is None or any(CODE_KEYS & set(table_of(expected, name)) for name in names.values())
-    kernels = [Kernel(names[mangled], mangled, str(source.parent), str(source), PTX, cuda_tools.Usage(), sass.summarise(function),
-                      limits.get(mangled, 0)) for mangled, function in functions.items()]
+    kernels = [
+        Kernel(
+            names[mangled],
+            mangled,
+            str(source.parent),
+            str(source),
+            PTX,
+            cuda_tools.Usage(),
+            sass.summarise(function),
+            limits.get(mangled, 0),
+        )
+        for mangled, function in functions.items()
+    ]
     for architecture, cubin in cubins.items():
         usages = cuda_tools.parse_usage(cuda_tools.run(cuda_tools.find_tool("cuobjdump"), "-res-usage", cubin))
         code = None
         if needs_code or any(usage.stack or usage.local for usage in usages.values()):
             code = sass.parse(cuda_tools.disassemble(cubin))
         for mangled, usage in sorted(usages.items()):
-            if (code is not None and mangled not in code) or mangled not in names or (mangled, architecture) not in ptxas:
-                raise cuda_tools.ToolError(f"{source}: {mangled} has registers, but no code or no report for {architecture}")
+            if (
+                (code is not None and mangled not in code)
+                or mangled not in names
+                or (mangled, architecture) not in ptxas
+            ):
+                raise cuda_tools.ToolError(
+                    f"{source}: {mangled} has registers, but no code or no report for {architecture}"
+                )
             reported = ptxas[mangled, architecture]
-            usage.spill_stores, usage.spill_loads, usage.barriers = reported.spill_stores, reported.spill_loads, reported.barriers
-            kernel = Kernel(names[mangled], mangled, str(source.parent), str(source), architecture, usage,
-                            code and sass.summarise(code[mangled]), limits.get(mangled, 0))
+            usage.spill_stores, usage.spill_loads, usage.barriers = (
+                reported.spill_stores,
+                reported.spill_loads,
+                reported.barriers,
+            )
+            kernel = Kernel(
+                names[mangled],
+                mangled,
+                str(source.parent),
+                str(source),
+                architecture,
+                usage,
+                code and sass.summarise(code[mangled]),
+                limits.get(mangled, 0),
+            )
             if usage.registers != reported.registers:
-                kernel.problems.append(f"the cubin has {usage.registers} registers, but ptxas reported {reported.registers}: rebuild")
+                kernel.problems.append(
+                    f"the cubin has {usage.registers} registers, but ptxas reported {reported.registers}: rebuild"
+                )
             kernels.append(kernel)
     return kernels
 
@@ -93,12 +132,18 @@ def read_build(root, build, expected=None):
     """Returns every kernel of the build. Disassembly takes half a second per file. If `expected` is given, it is skipped unless a
     requirement concerns the machine code or a kernel has a stack, without which it cannot use local memory."""
     with ThreadPoolExecutor(max_workers=2) as pool:
-        return [kernel for kernels in pool.map(lambda pair: read_file(*pair, expected), sources(root, build)) for kernel in kernels]
+        return [
+            kernel
+            for kernels in pool.map(lambda pair: read_file(*pair, expected), sources(root, build))
+            for kernel in kernels
+        ]
 
 
 def table_of(expected, name):
     """Returns a kernel's requirements by merging all matching tables. Later tables take precedence."""
-    return {key: value for pattern, table in expected.items() if fnmatchcase(name, pattern) for key, value in table.items()}
+    return {
+        key: value for pattern, table in expected.items() if fnmatchcase(name, pattern) for key, value in table.items()
+    }
 
 
 def load_expectations(root):
@@ -108,8 +153,12 @@ def load_expectations(root):
         expected = tomllib.loads(path.read_text(encoding="utf-8"))
     except tomllib.TOMLDecodeError as error:
         return {}, [f"{path}: {error}"]
-    return expected, [f"{path}: {pattern} has the invalid entry {key} = {value!r}" for pattern, table in expected.items()
-                      for key, value in table.items() if key not in KEYS or type(value) is not KEYS[key]]
+    return expected, [
+        f"{path}: {pattern} has the invalid entry {key} = {value!r}"
+        for pattern, table in expected.items()
+        for key, value in table.items()
+        if key not in KEYS or type(value) is not KEYS[key]
+    ]
 
 
 def check(kernel, table):
@@ -130,14 +179,19 @@ def check(kernel, table):
         if not counter:
             problems.append(f"has no global {what} at all")
         elif share < wanted:
-            problems.append(f"moves {100 * share:.0f} % of the bytes of its global {what}s with {width}-byte accesses or wider, not "
-                            f"{100 * wanted:.0f} %: "
-                            + histogram(counter))
+            problems.append(
+                f"moves {100 * share:.0f} % of the bytes of its global {what}s with {width}-byte accesses or wider, not "
+                f"{100 * wanted:.0f} %: " + histogram(counter)
+            )
     tensor = table.get("tensor")
     if tensor and not (code.loop_tensor and all(opcode.startswith(tensor) for opcode in code.tensor)):
         problems.append(f"has no {tensor} in a loop: {', '.join(code.tensor) or 'no tensor-core instruction'}")
     if "slots" in table and kernel.architecture != PTX and not 0 < code.slots <= table["slots"]:
-        problems.append(f"issues {code.slots} instructions per step, more than {table['slots']}" if code.slots else "has no unrolled step")
+        problems.append(
+            f"issues {code.slots} instructions per step, more than {table['slots']}"
+            if code.slots
+            else "has no unrolled step"
+        )
     if usage.registers > table.get("registers", 255):
         problems.append(f"uses {usage.registers} registers, more than {table['registers']}")
     return problems
@@ -147,9 +201,16 @@ def check_all(kernels, expected):
     """Returns messages for all violations and sets each kernel's `problems`."""
     for kernel in kernels:
         kernel.problems = check(kernel, table_of(expected, kernel.name))
-    problems = [f"{kernel.source}: {kernel.name} on {kernel.architecture} {problem}" for kernel in kernels for problem in kernel.problems]
-    return problems + [f"kernels/resources.toml: there is no kernel {pattern}" for pattern in expected
-                       if not any(fnmatchcase(kernel.name, pattern) for kernel in kernels)]
+    problems = [
+        f"{kernel.source}: {kernel.name} on {kernel.architecture} {problem}"
+        for kernel in kernels
+        for problem in kernel.problems
+    ]
+    return problems + [
+        f"kernels/resources.toml: there is no kernel {pattern}"
+        for pattern in expected
+        if not any(fnmatchcase(kernel.name, pattern) for kernel in kernels)
+    ]
 
 
 def histogram(counter):

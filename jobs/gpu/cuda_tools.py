@@ -28,7 +28,9 @@ def find_tool(name, path=sys.path):
     for tool in beside + on_path + packaged:
         if tool.is_file():
             return tool
-    raise ToolError(f"{name} was not found next to nvcc, on PATH or in the Python packages of {sys.executable}: make setup installs it")
+    raise ToolError(
+        f"{name} was not found next to nvcc, on PATH or in the Python packages of {sys.executable}: make setup installs it"
+    )
 
 
 def run(*command):
@@ -111,7 +113,9 @@ def short_name(demangled):
 def demangle(names):
     """Returns {mangled: short name}. Short names keep their template arguments, which distinguish instantiations."""
     names = sorted(set(names))
-    lines = subprocess.run(["c++filt"], input="\n".join(names), stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
+    lines = subprocess.run(
+        ["c++filt"], input="\n".join(names), stdout=subprocess.PIPE, text=True, check=True
+    ).stdout.splitlines()
     return {mangled: short_name(line) for mangled, line in zip(names, lines)}
 
 

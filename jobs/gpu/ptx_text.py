@@ -2,7 +2,7 @@
 
 import re
 
-from jobs.gpu import sass
+from skewbench.jobs.gpu import sass
 
 _ENTRY = re.compile(r"^\s*(?:\.visible\s+)?\.entry\s+([\w$]+)\s*\(")
 _LABEL = re.compile(r"^\s*(\$[\w$]+):")

@@ -62,7 +62,9 @@ def parse(text):
             if listed := re.search(r'BRANCH_TARGETS ([^"]*)"', operands):
                 targets += listed[1].split(",")
             barrier = re.match(r"B\d+", operands)
-            current.instructions.append(Instruction(opcode, predicate or "", tuple(targets), barrier[0] if barrier else ""))
+            current.instructions.append(
+                Instruction(opcode, predicate or "", tuple(targets), barrier[0] if barrier else "")
+            )
     return functions
 
 
@@ -71,9 +73,13 @@ def successors(function):
     code, entries, opened = function.instructions, {0}, {}
     after = []
     for i, instruction in enumerate(code):
-        targets = {function.labels[label] for label in instruction.targets if function.labels.get(label, len(code)) < len(code)}
+        targets = {
+            function.labels[label] for label in instruction.targets if function.labels.get(label, len(code)) < len(code)
+        }
         falls = i + 1 < len(code)
-        if instruction.name == "CALL" and not (targets and all(label.startswith(".L_x_") for label in instruction.targets)):
+        if instruction.name == "CALL" and not (
+            targets and all(label.startswith(".L_x_") for label in instruction.targets)
+        ):
             entries |= targets
             targets = set()
         elif instruction.name == "BSSY":
@@ -139,7 +145,9 @@ def loops_of(function):
                 if member not in body:
                     body.add(member)
                     waiting += before[member]
-            loops.setdefault(firsts[head], set()).update(i for member in body for i in range(firsts[member], ends[member]))
+            loops.setdefault(firsts[head], set()).update(
+                i for member in body for i in range(firsts[member], ends[member])
+            )
     return loops
 
 
@@ -169,13 +177,19 @@ def step_slots(function, loops):
 def _is_padding(function, index):
     """Detects an unconditional jump to itself, which pads the end of a kernel."""
     instruction = function.instructions[index]
-    return instruction.name == "BRA" and not instruction.predicate and any(function.labels.get(t) == index for t in instruction.targets)
+    return (
+        instruction.name == "BRA"
+        and not instruction.predicate
+        and any(function.labels.get(t) == index for t in instruction.targets)
+    )
 
 
 @dataclass
 class Summary:
     instructions: int = 0
-    loads: Counter = field(default_factory=Counter)  # width -> number of global loads, including copies to shared memory (LDGSTS)
+    loads: Counter = field(
+        default_factory=Counter
+    )  # width -> number of global loads, including copies to shared memory (LDGSTS)
     stores: Counter = field(default_factory=Counter)
     loop_loads: Counter = field(default_factory=Counter)  # the same, in loops only
     loop_stores: Counter = field(default_factory=Counter)

@@ -46,5 +46,7 @@ site_configuration = {
             ],
         },
     ],
-    "environments": [{"name": "skewbench", "modules": []}],  # the modules used for the build; the system's `modules_system` loads them
+    "environments": [
+        {"name": "skewbench", "modules": []}
+    ],  # the modules used for the build; the system's `modules_system` loads them
 }

@@ -15,8 +15,9 @@ from reframe.core.backends import getlauncher
 from reframe.core.exceptions import PerformanceError
 from reframe.utility import import_module_from_file
 
-ROOT = Path(__file__).resolve().parents[2]
-launch = import_module_from_file(str(ROOT / "jobs/launch.py"))
+from skewbench.paths import ROOT
+
+launch = import_module_from_file(str(ROOT / "jobs/run/launch.py"))
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):
@@ -39,7 +40,9 @@ class Benchmark(rfm.RunOnlyRegressionTest):
         if self.is_local():
             self.job.launcher = getlauncher("local")()
             self.executable = shlex.join(launch.find_launcher(self.program).start([self.program], self.num_tasks))
-            self.env_vars.update({name: shlex.quote(value) for name, value in launch.environment().items() - os.environ.items()})
+            self.env_vars.update(
+                {name: shlex.quote(value) for name, value in launch.environment().items() - os.environ.items()}
+            )
 
     @sanity_function
     def is_correct(self):
@@ -52,14 +55,21 @@ class Benchmark(rfm.RunOnlyRegressionTest):
         figures, references = self.figures(), self.current_partition.extras.get(self.name, {})
         if unknown := references.keys() - figures.keys():
             raise PerformanceError(f"unknown reference {', '.join(sorted(unknown))}; known: {', '.join(figures)}")
-        self.reference = {self.current_partition.fullname: {name: (*expected, figures[name][1]) for name, expected in references.items()}}
+        self.reference = {
+            self.current_partition.fullname: {
+                name: (*expected, figures[name][1]) for name, expected in references.items()
+            }
+        }
         for name, (value, unit) in figures.items():
             self.perf_variables[name] = sn.make_performance_function(sn.defer(float(f"{value:.4g}")), unit)
 
     def rows(self):
         """Returns the machine description, followed by the measurements that --out=rows wrote."""
         facts, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
-        return [facts, *(row for row in rows if row["verdict"] in ("PASSED", "NOISY"))]  # others were skipped, or the check has failed
+        return [
+            facts,
+            *(row for row in rows if row["verdict"] in ("PASSED", "NOISY")),
+        ]  # others were skipped, or the check has failed
 
 
 class WholeNodes(Benchmark):
@@ -83,8 +93,13 @@ class comm_bench(WholeNodes):
 
     @run_before("run")
     def choose_rows(self):
-        self.executable_opts = ["--topologies=ring,exponential", "--operations=gossip,all_reduce", f"--workers={self.num_tasks}",
-                                f"--ranks={self.num_tasks}", "--out=rows"]
+        self.executable_opts = [
+            "--topologies=ring,exponential",
+            "--operations=gossip,all_reduce",
+            f"--workers={self.num_tasks}",
+            f"--ranks={self.num_tasks}",
+            "--out=rows",
+        ]
 
     def figures(self):
         facts, *rows = self.rows()
@@ -100,7 +115,9 @@ class bench_train(WholeNodes):
     def figures(self):
         printed = Path(self.stagedir, self.job.stdout).read_text()
         rows = re.findall(r"^PASSED +(\w+/\w+) \S+ +\d+ +(\d+) ", printed, re.MULTILINE)
-        return {network: (int(speed), "samples/s") for network, speed in rows}  # the row with 8 workers per core overrides that with 1
+        return {
+            network: (int(speed), "samples/s") for network, speed in rows
+        }  # the row with 8 workers per core overrides that with 1
 
 
 @rfm.simple_test
@@ -108,8 +125,17 @@ class bench_kernels(Benchmark):
     descr = "CUDA kernels, hand-written and the vendor's, on one GPU"
     valid_systems = ["+gpu"]
     num_gpus_per_node = 1
-    executable_opts = [shlex.quote(f"--shapes={ROOT}/bench/kernels/shapes"), "--networks=resnet20", "--batches=128", "--cache=cold",
-                       "--place=device", "--needs-gpu", "--out=rows"]
+    executable_opts = [
+        shlex.quote(f"--shapes={ROOT}/bench/kernels/shapes"),
+        "--networks=resnet20",
+        "--batches=128",
+        "--cache=cold",
+        "--place=device",
+        "--needs-gpu",
+        "--out=rows",
+    ]
 
     def figures(self):
-        return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}  # ReFrame reserves the colon
+        return {
+            row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]
+        }  # ReFrame reserves the colon

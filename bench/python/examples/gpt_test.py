@@ -4,12 +4,14 @@ import os
 from unittest import mock
 
 import torch
+from examples import gpt
 
 import skewbench
-from analysis import results_file, sweep_file
-from analysis.fixture import BUILD, FolderTest, capture
-from examples import gpt
-from jobs import launch
+from skewbench.analysis.runs import results_file
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture
+from skewbench.jobs.run import launch
+from skewbench.paths import ROOT
 
 
 class GptTest(FolderTest):
@@ -20,19 +22,31 @@ class GptTest(FolderTest):
     def test_windows_share_no_character_and_stay_in_their_book(self):
         alphabet, train, test = gpt.cut([b"abcdefg", b"h", b"ijk"], context=2)
         self.assertEqual((alphabet, train.books.tolist(), test.windows.tolist()), (11, [0, 2], [[0, 1, 2]]))
-        self.assertEqual([[part.tolist() for part in sample] for sample in train], [[[3, 4], [4, 5]], [[8, 9], [9, 10]]])
+        self.assertEqual(
+            [[part.tolist() for part in sample] for sample in train], [[[3, 4], [4, 5]], [[8, 9], [9, 10]]]
+        )
 
     def test_a_missing_text_names_its_package(self):
-        with mock.patch.dict(os.environ, PATH=str(self.folder)), self.assertRaisesRegex(skewbench.Error, "bible-kjv-text"):
+        with (
+            mock.patch.dict(os.environ, PATH=str(self.folder)),
+            self.assertRaisesRegex(skewbench.Error, "bible-kjv-text"),
+        ):
             gpt.task(None)
 
     def test_diloco_teaches_each_worker_the_book_of_the_other(self):
         program, out = self.folder / "bible", self.folder / "result.h5"
         program.write_text("#!/bin/sh\nseq -f '1Sm1:%g abcdefghi' 450\nseq -f '2Sm1:%g jklmnopqr' 450\n")
         program.chmod(0o755)
-        options = sweep_file.stated_cases(sweep_file.ROOT / "jobs/sweeps/diloco.toml")[0] | {
-            "task": f"{gpt.__file__}:context=8,width=16,layers=1", "workers": 2, "skew": "label:100", "algorithm": "diloco:every=5",
-            "epochs": "60steps", "eval-every": "60steps", "lr-schedule": "constant", "out": out}
+        options = sweep_file.stated_cases(ROOT / "jobs/sweeps/diloco.toml")[0] | {
+            "task": f"{gpt.__file__}:context=8,width=16,layers=1",
+            "workers": 2,
+            "skew": "label:100",
+            "algorithm": "diloco:every=5",
+            "epochs": "60steps",
+            "eval-every": "60steps",
+            "lr-schedule": "constant",
+            "out": out,
+        }
         with mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}"):
             code, text = capture([BUILD / "bin/train", *sweep_file.arguments(options)], env=launch.environment())
         self.assertEqual(code, 0, text)

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import numpy as np
 import torch
+from examples import networks
 from torch import nn
 
-from examples import networks
 from skewbench.torch_task import TaskRunner
 
 DROPOUT_PURPOSE = 21
@@ -35,7 +35,12 @@ class SuiteDropout(nn.Module):
         if not self.training:
             return x
         (seed, worker, before), blocks = self.key, x.shape[1] // 4
-        counter = (self.number * blocks + np.arange(blocks), DROPOUT_PURPOSE, worker, before + np.arange(len(x))[:, None])
+        counter = (
+            self.number * blocks + np.arange(blocks),
+            DROPOUT_PURPOSE,
+            worker,
+            before + np.arange(len(x))[:, None],
+        )
         return 2 * x * torch.from_numpy(philox(counter, seed).reshape(x.shape) >= 2**31)
 
 
@@ -45,7 +50,10 @@ def task(data, model, norm, fault=0):
     for number, i in enumerate([i for i, layer in enumerate(twin.model) if isinstance(layer, nn.Dropout)]):
         twin.model[i] = SuiteDropout(number)
     twin.model.eval()(torch.zeros(1, *data.shape))  # shapes the lazy layers
-    parameters, initial = list(twin.model.parameters()), torch.from_numpy(np.load(Path(data.folder) / f"initial{data.seed}.npy"))
+    parameters, initial = (
+        list(twin.model.parameters()),
+        torch.from_numpy(np.load(Path(data.folder) / f"initial{data.seed}.npy")),
+    )
     for parameter, values in zip(parameters, initial.split([parameter.numel() for parameter in parameters])):
         parameter.data = values.as_strided(parameter.shape, parameter.stride())
     if fault:

@@ -10,10 +10,10 @@ from pathlib import Path
 import h5py
 import numpy as np
 import torch
-
-from analysis.fixture import BUILD, FolderTest, capture
 from examples import networks
-from jobs import launch
+
+from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture
+from skewbench.jobs.run import launch
 
 TWIN = Path(__file__).with_name("networks_fixture.py")
 SEEDS = range(1, 11)
@@ -37,7 +37,9 @@ class NetworksTest(FolderTest):
     def train(self, *options):
         """Returns the last row's figures and, with --trajectory, the initial vector and each worker's movement from it."""
         out = self.folder / "result.h5"
-        code, text = capture([BUILD / "bin/train", "--out", out, "--data", self.folder, *options], env=launch.environment())
+        code, text = capture(
+            [BUILD / "bin/train", "--out", out, "--data", self.folder, *options], env=launch.environment()
+        )
         self.assertEqual(code, 0, text)
         with h5py.File(out) as file:
             result = {name: file[name][-1] for name in FIGURES}
@@ -53,7 +55,9 @@ class NetworksTest(FolderTest):
         network, initial = [*common, "--model", model, "--norm", norm], self.folder / f"initial{seed}.npy"
         ours = self.train(*network, *options.split())
         if "initial" in ours or not initial.exists():
-            start = ours if "initial" in ours else self.train(*network, *GRADIENT.split(), "--workers", "2", "--batch", "2")
+            start = (
+                ours if "initial" in ours else self.train(*network, *GRADIENT.split(), "--workers", "2", "--batch", "2")
+            )
             np.save(initial, start.pop("initial").astype(np.float32))
         theirs = self.train(*common, "--task", f"{TWIN}:model={model},norm={norm},fault={fault}", *options.split())
         if GRADIENT not in options:
@@ -79,17 +83,23 @@ class NetworksTest(FolderTest):
     def test_lenet5(self):
         self.assert_agrees("lenet5", "none", 28, f"{GRADIENT} --workers 7 --batch 32")
         for algorithm in (GOSSIP, RELAY, "--algorithm gradient_tracking --topology chain"):
-            self.assert_agrees("lenet5", "none", 16, f"{algorithm} --epochs 20steps --workers 3 --batch 4 --lr 0.01 --trajectory")
+            self.assert_agrees(
+                "lenet5", "none", 16, f"{algorithm} --epochs 20steps --workers 3 --batch 4 --lr 0.01 --trajectory"
+            )
 
     def test_lenet5_with_batch_norm(self):
         """The test loss checks the running statistics."""
         self.assert_agrees("lenet5", "batch", 28, f"{GRADIENT} --workers 7 --batch 8")
-        self.assert_agrees("lenet5", "batch", 16, f"{GOSSIP} --epochs 20steps --workers 3 --batch 4 --lr 0.01 --trajectory")
+        self.assert_agrees(
+            "lenet5", "batch", 16, f"{GOSSIP} --epochs 20steps --workers 3 --batch 4 --lr 0.01 --trajectory"
+        )
 
     def test_resnet20(self):
         self.assert_agrees("resnet20", "group", 32, f"{GRADIENT} --workers 7 --batch 5")
         for algorithm in (QUASI_GLOBAL, FEDERATED):
-            self.assert_agrees("resnet20", "group", 8, f"{algorithm} --epochs 20steps --workers 3 --batch 1 --lr 0.002 --trajectory")
+            self.assert_agrees(
+                "resnet20", "group", 8, f"{algorithm} --epochs 20steps --workers 3 --batch 1 --lr 0.002 --trajectory"
+            )
 
     def test_vgg11(self):
         """A trajectory of 20 steps would take 3 GB, so those compare only the losses and the distance between the workers."""
@@ -98,5 +108,10 @@ class NetworksTest(FolderTest):
             self.assert_agrees("vgg11", "none", 17, f"{algorithm} --epochs 20steps --workers 2 --batch 1 --lr 0.01")
 
     def test_a_small_fault_in_one_tensor_exceeds_the_bounds(self):
-        for name, options, fault in (("gradient", GRADIENT, 1e-4), ("movement", f"{GOSSIP} --epochs 20steps --lr 0.01 --trajectory", 1e-3)):
-            self.assertGreater(self.errors("lenet5", "none", 16, f"{options} --workers 3 --batch 4", 1, fault)[name], BOUNDS[name])
+        for name, options, fault in (
+            ("gradient", GRADIENT, 1e-4),
+            ("movement", f"{GOSSIP} --epochs 20steps --lr 0.01 --trajectory", 1e-3),
+        ):
+            self.assertGreater(
+                self.errors("lenet5", "none", 16, f"{options} --workers 3 --batch 4", 1, fault)[name], BOUNDS[name]
+            )

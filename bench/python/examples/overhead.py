@@ -33,14 +33,20 @@ class Stopwatch:
         return call
 
     def read(self, model, _):
-        self.readings.append((self.pytorch, time.process_time(), time.clock_gettime(self.rank_clock)) if model.training else None)
+        self.readings.append(
+            (self.pytorch, time.process_time(), time.clock_gettime(self.rank_clock)) if model.training else None
+        )
 
     def report(self):
         """Prints the means over the intervals between two gradients that contain no evaluation."""
-        pairs = [(first, second) for first, second in zip(self.readings, self.readings[1:]) if first and second][WARM_UP:]
+        pairs = [(first, second) for first, second in zip(self.readings, self.readings[1:]) if first and second][
+            WARM_UP:
+        ]
         if not pairs:
             return print(f"overhead: the run is too short, as the first {WARM_UP} gradients do not count")
-        pytorch, python, rank = (1000 * sum(second[i] - first[i] for first, second in pairs) / len(pairs) for i in range(3))
+        pytorch, python, rank = (
+            1000 * sum(second[i] - first[i] for first, second in pairs) / len(pairs) for i in range(3)
+        )
         print(f"ms per gradient: PyTorch {pytorch:.2f}, our Python {python - pytorch:.2f}, driver {rank:.2f}")
         print(f"the suite's share: {100 * (1 - pytorch / (python + rank)):.1f} % over {len(pairs)} gradients")
 

@@ -1,6 +1,11 @@
 """Trains PyTorch modules with skewbench's algorithms, and reads the results. See bench/python/README.md."""
 
 import importlib
+from pathlib import Path
+
+# In a clone, the subpackages `jobs`, `analysis` and `partitions` are its top folders.
+if not Path(__file__).with_name("jobs").is_dir():
+    __path__.append(str(Path(__file__).resolve().parents[3]))
 
 # Names are imported on first use: a task needs no pandas, and reading results needs no PyTorch.
 _MODULES = {"TorchTask": "torch_task", "train": "runs", "read": "runs"}
@@ -8,7 +13,7 @@ __all__ = ["Error", *_MODULES]
 
 
 class Error(Exception):
-    """A fault in a task or a run, described in one sentence."""
+    """A fault that the user can mend. The message is one sentence."""
 
 
 def __getattr__(name):

@@ -16,9 +16,15 @@ SPOT_CHECKS = 64  # samples that must confirm a dataset's own list of targets
 def check_dataset(name, dataset):
     """Raises Error unless the dataset has samples that can be read by index."""
     if isinstance(dataset, Mapping):
-        raise Error(f"{name}= is a {type(dataset).__name__} with the keys {list(dataset)[:5]}, but must be a single dataset")
-    if isinstance(dataset, (str, data.IterableDataset)) or not (hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")):
-        raise Error(f"{name}= must be a dataset with __len__ and __getitem__, but has the type {type(dataset).__name__}")
+        raise Error(
+            f"{name}= is a {type(dataset).__name__} with the keys {list(dataset)[:5]}, but must be a single dataset"
+        )
+    if isinstance(dataset, (str, data.IterableDataset)) or not (
+        hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")
+    ):
+        raise Error(
+            f"{name}= must be a dataset with __len__ and __getitem__, but has the type {type(dataset).__name__}"
+        )
     if isinstance(dataset, tuple) and len(dataset) == 2 and all(hasattr(part, "shape") for part in dataset):
         raise Error(f"{name}= is a pair of arrays, but must be a dataset such as TensorDataset(inputs, targets)")
     if len(dataset) == 0:
@@ -46,7 +52,9 @@ def collate(samples, name="sample"):
         tensors = [torch.as_tensor(sample) for sample in samples]
         shapes = sorted({tuple(tensor.shape) for tensor in tensors})
         if len(shapes) > 1:
-            raise Error(f"{name} has the shapes {shapes[0]} and {shapes[-1]} in one batch, so pad the samples or pass collate=")
+            raise Error(
+                f"{name} has the shapes {shapes[0]} and {shapes[-1]} in one batch, so pad the samples or pass collate="
+            )
         return torch.stack(tensors)
     if isinstance(first, (tuple, list)) and all(len(sample) == len(first) for sample in samples):
         return _like(first, [collate(field, f"{name}[{i}]") for i, field in enumerate(zip(*samples))])
@@ -105,7 +113,11 @@ def _stored(dataset, column=None):
         return dataset.with_format(None, columns=[column])[:][column] if column in dataset.column_names else None
     if column or getattr(dataset, "target_transform", None):
         return None
-    values = dataset.tensors[-1] if isinstance(dataset, data.TensorDataset) else getattr(dataset, target_key(dir(dataset)) or "", None)
+    values = (
+        dataset.tensors[-1]
+        if isinstance(dataset, data.TensorDataset)
+        else getattr(dataset, target_key(dir(dataset)) or "", None)
+    )
     return _as_list(values) if hasattr(values, "__len__") and len(values) == len(dataset) else None
 
 

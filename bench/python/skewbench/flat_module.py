@@ -69,7 +69,11 @@ class _Entry:
         return view.data  # with a version counter of its own
 
     def row(self, kind=None):
-        if kind is None and any("Norm" in base.__name__ for base in type(self.owner).__mro__) and self.initial.squeeze().dim() <= 1:
+        if (
+            kind is None
+            and any("Norm" in base.__name__ for base in type(self.owner).__mro__)
+            and self.initial.squeeze().dim() <= 1
+        ):
             kind = "norm_shift" if self.key in ("bias", "beta", "shift") else "norm_scale"
         rows = self.initial.shape[0] if self.initial.dim() else 1
         return self.name, kind or ("weight" if self.initial.dim() > 1 else "bias"), rows, self.initial.numel() // rows
@@ -94,12 +98,16 @@ class FlatModule:
         counts = [norm.num_batches_tracked.zero_() for norm in cumulative]
         with _counting_writes_to_data():
             probe()
-        self._cumulative = [(norm, max(int(count), 1)) for norm, count in zip(cumulative, counts)]  # with its calls per batch
+        self._cumulative = [
+            (norm, max(int(count), 1)) for norm, count in zip(cumulative, counts)
+        ]  # with its calls per batch
         self._check_shapes()
         known = {entry.name for entry in buffers}
         buffers += [entry for entry in self._buffers() if entry.name not in known]
         self._classify([entry for entry in buffers if not entry.is_resized()])  # the others are caches
-        self.tensors = [entry.row() for entry in self._parameters] + [entry.row("running_statistic") for entry in self._statistics]
+        self.tensors = [entry.row() for entry in self._parameters] + [
+            entry.row("running_statistic") for entry in self._statistics
+        ]
 
     def _walk(self, table):
         """Yields (name, owner, key, tensor) for the modules' "_parameters" or "_buffers". A tied tensor appears once."""
@@ -133,7 +141,9 @@ class FlatModule:
                 raise Error(f"parameter {entry.name} must be real and dense, but is {tensor.dtype} and {tensor.layout}")
             other = names.setdefault(tensor.data_ptr(), entry.name)
             if other != entry.name:
-                raise Error(f"parameters {other} and {entry.name} share memory, but tied weights must be the same nn.Parameter")
+                raise Error(
+                    f"parameters {other} and {entry.name} share memory, but tied weights must be the same nn.Parameter"
+                )
 
     def _classify(self, buffers):
         for entry in self._parameters:
@@ -145,14 +155,20 @@ class FlatModule:
         self._statistics, self._watched, self.constants = [], [], []
         for entry in buffers:
             # The probe may have skipped a norm layer, as stochastic depth does.
-            is_tracked = isinstance(entry.owner, _NormBase) and entry.owner.training and entry.key.startswith("running_")
+            is_tracked = (
+                isinstance(entry.owner, _NormBase) and entry.owner.training and entry.key.startswith("running_")
+            )
             if entry.tensor.is_floating_point() and (is_tracked or entry.is_written()):
                 if not entry.initial.isfinite().all():
-                    raise Error(f"training changes buffer {entry.name}, but a running statistic must start with finite values")
+                    raise Error(
+                        f"training changes buffer {entry.name}, but a running statistic must start with finite values"
+                    )
                 self._statistics.append(entry)
             else:
                 self.constants.append(entry.tensor)
-                if not isinstance(entry.tensor, nn.Parameter):  # a frozen backbone is too large to compare after every batch
+                if not isinstance(
+                    entry.tensor, nn.Parameter
+                ):  # a frozen backbone is too large to compare after every batch
                     self._watched.append(entry)
         self.release()
         for entry in self._statistics:
@@ -168,7 +184,9 @@ class FlatModule:
         """Returns the views of the parameters and those of the statistics."""
         address = vector.data_ptr()
         if address not in self._views:
-            self._views[address] = [[entry.view(vector) for entry in entries] for entries in (self._parameters, self._statistics)]
+            self._views[address] = [
+                [entry.view(vector) for entry in entries] for entries in (self._parameters, self._statistics)
+            ]
         return self._views[address]
 
     def write_initial(self, out):
@@ -203,9 +221,13 @@ class FlatModule:
         for entry in self._parameters:
             tensor = found.pop(entry.name, None)
             if tensor is not None and tensor.shape != entry.initial.shape:
-                raise Error(f"parameter {entry.name} changed shape from {tuple(entry.initial.shape)} to {tuple(tensor.shape)}")
+                raise Error(
+                    f"parameter {entry.name} changed shape from {tuple(entry.initial.shape)} to {tuple(tensor.shape)}"
+                )
             if tensor is not entry.tensor:
-                raise Error(f"forward() replaced, removed or froze parameter {entry.name}, but the set of parameters is fixed")
+                raise Error(
+                    f"forward() replaced, removed or froze parameter {entry.name}, but the set of parameters is fixed"
+                )
         if found:
             raise Error(f"forward() added parameter {next(iter(found))}, but the set of parameters is fixed")
 
@@ -215,8 +237,12 @@ class FlatModule:
             if entry.is_resized() or _equal(entry.current(), entry.initial):
                 continue
             if entry.tensor.is_floating_point():
-                raise Error(f"buffer {entry.name} changed, but a running statistic must be written in the first training batch")
-            warnings.warn(f"buffer {entry.name} is reset after every batch; make it floating-point to give each worker its own")
+                raise Error(
+                    f"buffer {entry.name} changed, but a running statistic must be written in the first training batch"
+                )
+            warnings.warn(
+                f"buffer {entry.name} is reset after every batch; make it floating-point to give each worker its own"
+            )
             entry.load(entry.initial)
 
     def backward(self, loss, x, out):
@@ -236,7 +262,9 @@ class FlatModule:
                 unused.append(entry.name)
         if unused and not self._allow_unused:
             others = f" and {len(unused) - 1} more" if len(unused) > 1 else ""
-            raise Error(f"parameter {unused[0]}{others} got no gradient, so set requires_grad=False or pass find_unused_parameters=True")
+            raise Error(
+                f"parameter {unused[0]}{others} got no gradient, so set requires_grad=False or pass find_unused_parameters=True"
+            )
         # The optimiser computes old + STATISTIC_MOMENTUM (s - old). This s makes that the module's own update, whatever its rule is.
         # For batch norm with the default momentum, s is the batch's mean or variance.
         for entry, old, view in zip(self._statistics, self._views_of(x)[1], statistics):

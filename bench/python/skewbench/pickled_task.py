@@ -21,7 +21,9 @@ try:
     import cloudpickle
     import torch
 except ImportError as error:
-    raise Error(f"{sys.executable} has no {error.name}, which a task needs; see `make python` in bench/python/api.md") from None
+    raise Error(
+        f"{sys.executable} has no {error.name}, which a task needs; see `make python` in bench/python/api.md"
+    ) from None
 
 from .torch_task import TorchTask
 
@@ -30,7 +32,17 @@ from skewbench import pickled_task
 
 task = pickled_task.load(__file__)
 """
-_CODE_FIELDS = ("code", "consts", "names", "varnames", "freevars", "cellvars", "argcount", "kwonlyargcount", "exceptiontable")
+_CODE_FIELDS = (
+    "code",
+    "consts",
+    "names",
+    "varnames",
+    "freevars",
+    "cellvars",
+    "argcount",
+    "kwonlyargcount",
+    "exceptiontable",
+)
 # Entries of pickled functions and classes that depend on where they were defined, or on what ran before.
 _INCIDENTAL = {"__firstlineno__", "__slotnames__", "_cloudpickle_submodules", "_abc_impl"}
 
@@ -87,7 +99,9 @@ def digest(value):
 def _users_source(module):
     """Returns the content of a module's file, or b"" for the main script and for libraries."""
     file = getattr(module, "__file__", None) or ""
-    is_library = re.search("/(site|dist)-packages/", file) or file.startswith((sysconfig.get_path("stdlib"), str(Path(__file__).parent)))
+    is_library = re.search("/(site|dist)-packages/", file) or file.startswith(
+        (sysconfig.get_path("stdlib"), str(Path(__file__).parent))
+    )
     return b"" if is_library or not Path(file).is_file() or module.__name__ == "__main__" else Path(file).read_bytes()
 
 
@@ -95,7 +109,9 @@ class _Describer(cloudpickle.CloudPickler):
     """Visits what cloudpickle would, but writes the same bytes for equal tasks in any process. They cannot be unpickled."""
 
     def persistent_id(self, value):
-        if type(value) is str:  # pickle abbreviates repeated objects, and whether equal strings are one object is chance
+        if (
+            type(value) is str
+        ):  # pickle abbreviates repeated objects, and whether equal strings are one object is chance
             return f"str {value!a}".encode()
         if type(value) in (set, frozenset):
             return sorted(map(digest, value))

@@ -89,7 +89,9 @@ def tensor_at(address, count, dtype="float32"):
         start, device = open_ipc_handle(where), (_DLPACK_DEVICES["cuda"], torch.cuda.current_device())
     else:
         start, device = _map_file(where), (_DLPACK_DEVICES["cpu"], 0)
-    managed = _keep_forever(_ManagedTensor(start + int(offset), *device, 1, *_DLPACK_TYPES[dtype], lanes=1, count=count))
+    managed = _keep_forever(
+        _ManagedTensor(start + int(offset), *device, 1, *_DLPACK_TYPES[dtype], lanes=1, count=count)
+    )
     managed.shape = ctypes.addressof(managed) + _ManagedTensor.count.offset
     signature = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p)
     capsule = signature(("PyCapsule_New", ctypes.pythonapi))(ctypes.addressof(managed), _CAPSULE_NAME, None)

@@ -14,9 +14,10 @@ import tempfile
 import warnings
 from pathlib import Path
 
+from skewbench.paths import ROOT
+
 from . import Error
 
-ROOT = Path(__file__).resolve().parents[3]
 _STOPPED = 42  # the driver's exit code after SIGUSR1
 _PR_SET_PDEATHSIG = 1
 
@@ -36,7 +37,9 @@ def train(task=None, *, out=None, progress=True, build=None, **options):
         KeyboardInterrupt: after all processes of the run have ended.
     """
     if getattr(getattr(sys.modules["__main__"], "__spec__", None), "name", "") == "skewbench.serve":
-        raise Error("a file that the task loads calls skewbench.train; put that call under `if __name__ == '__main__':`")
+        raise Error(
+            "a file that the task loads calls skewbench.train; put that call under `if __name__ == '__main__':`"
+        )
     build = _build_folder(build)
     _pandas()  # fail before the run
     is_folder = out is None or Path(out).suffix != ".h5"
@@ -44,7 +47,9 @@ def train(task=None, *, out=None, progress=True, build=None, **options):
     try:
         if home:
             home.mkdir(parents=True, exist_ok=True)
-        scratch = tempfile.TemporaryDirectory(prefix=".skewbench-", dir=home)  # ranks on other hosts can read the result's folder
+        scratch = tempfile.TemporaryDirectory(
+            prefix=".skewbench-", dir=home
+        )  # ranks on other hosts can read the result's folder
     except OSError as error:
         raise Error(f"cannot write to {home or 'a temporary folder'}: {error.strerror}") from None
     with scratch:
@@ -73,14 +78,18 @@ def read(paths, *, build=None):
             raise Error(f"no file or folder matches {path}")
         found += matches
     command = [_build_folder(build) / "venv/bin/python", ROOT / "jobs/bootstrap.py", "analysis.evaluations"]
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}  # it may be another version
+    environment = {
+        name: value for name, value in os.environ.items() if not name.startswith("PYTHON")
+    }  # it may be another version
     done = subprocess.run(command, input=os.fsencode("\0".join(found)), capture_output=True, env=environment)
     notes = os.fsdecode(done.stderr).splitlines()
     if done.returncode:
         raise Error(notes[-1] if notes else f"the reader of results ended with exit code {done.returncode}")
     for note in notes:
         warnings.warn(note, stacklevel=2)
-    rows = _pandas().read_csv(io.BytesIO(done.stdout), float_precision="round_trip", low_memory=False, encoding_errors="replace")
+    rows = _pandas().read_csv(
+        io.BytesIO(done.stdout), float_precision="round_trip", low_memory=False, encoding_errors="replace"
+    )
     first = ["epoch", "step", "accuracy", "loss", "train_loss"]  # pandas shows only the outer columns
     return rows[[*first, *rows.columns.drop(first)]].rename(columns=lambda name: name.replace("-", "_"))
 
@@ -102,8 +111,11 @@ def _build_folder(build):
 
 def _arguments(options):
     """{"eval_every": 2, "trajectory": True, "lr": None} -> ["--eval-every=2", "--trajectory"]"""
-    return [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
-            for name, value in options.items() if value is not None and value is not False]
+    return [
+        f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
+        for name, value in options.items()
+        if value is not None and value is not False
+    ]
 
 
 def _run(arguments, progress, scratch):
@@ -112,9 +124,17 @@ def _run(arguments, progress, scratch):
     environment = {**os.environ, "SKEWBENCH_PYTHON": sys.executable, "PYTHONPATH": path}
     prctl, log = ctypes.CDLL(None).prctl, []
     # The log passes through print(), because a notebook does not show what a child writes. SIGTERM ends the run if this process is killed.
-    with subprocess.Popen([sys.executable, ROOT / "jobs/train", *arguments], env=environment, stdin=subprocess.DEVNULL,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", start_new_session=True,
-                          preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)) as process:
+    with subprocess.Popen(
+        [sys.executable, ROOT / "jobs/train", *arguments],
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        start_new_session=True,
+        preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),
+    ) as process:
         try:
             for line in process.stdout:
                 log.append(line.rstrip("\n"))

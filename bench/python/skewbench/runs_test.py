@@ -15,10 +15,10 @@ from pathlib import Path
 import torch
 
 import skewbench
-from analysis import sweep_file
-from analysis.fixture import BUILD, ROOT, FolderTest, capture, wait_for, write_file
-from jobs import launch
 from skewbench import pickled_task
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.tests.fixture import BUILD, ROOT, FolderTest, capture, wait_for, write_file
+from skewbench.jobs.run import launch
 
 TRAIN = BUILD / "bin/train"
 QUADRATICS = dict(dataset="quadratics", workers=2, ranks=1, progress=False)
@@ -48,10 +48,20 @@ def task_of(source, file="cell"):
 
 class Digits(FolderTest):
     def test_the_place_of_the_code_does_not_matter(self):
-        self.assertEqual(pickled_task.digest(task_of(CELL)), pickled_task.digest(task_of(f"# moved\n{CELL}", "another cell")))
+        self.assertEqual(
+            pickled_task.digest(task_of(CELL)), pickled_task.digest(task_of(f"# moved\n{CELL}", "another cell"))
+        )
 
     def test_code_values_and_weights_matter(self):
-        edits = [("", ""), ("2 *", "3 *"), ("2 *", "2 +"), ("seed(1)", "seed(2)"), ('"d"', '"e"'), ("mse_", "l1_"), ("x[:1]", "x[2:]")]
+        edits = [
+            ("", ""),
+            ("2 *", "3 *"),
+            ("2 *", "2 +"),
+            ("seed(1)", "seed(2)"),
+            ('"d"', '"e"'),
+            ("mse_", "l1_"),
+            ("x[:1]", "x[2:]"),
+        ]
         self.assertEqual(len({pickled_task.digest(task_of(CELL.replace(*edit))) for edit in edits}), len(edits))
 
     def test_the_file_of_an_imported_function_matters(self):
@@ -72,7 +82,9 @@ class Runs(FolderTest):
         file, command, _ = map(textwrap.dedent, blocks)
         write_file(self.folder / "mine.py", file)
         (self.folder / "jobs").symlink_to(ROOT / "jobs")
-        code, said = capture(["sh", "-c", f'{command.strip()} --build "$0" --ranks 1 --epochs 0.5 --eval-full 0', BUILD], cwd=self.folder)
+        code, said = capture(
+            ["sh", "-c", f'{command.strip()} --build "$0" --ranks 1 --epochs 0.5 --eval-full 0', BUILD], cwd=self.folder
+        )
         self.assertEqual(code, 0, said)
         last = skewbench.read(self.folder / "mine.h5").iloc[-1]
         self.assertRegex(last.case, r"/mine\.py@\w+/")
@@ -92,23 +104,34 @@ class Runs(FolderTest):
     def test_a_failing_torch_task_shows_its_traceback(self):
         samples = [(torch.ones(1), 0)] * 64
         task = skewbench.TorchTask(torch.nn.Linear(1, 2), task_of("task = lambda *_: 1 / 0"), samples, samples)
-        with contextlib.redirect_stderr(io.StringIO()) as said, self.assertRaisesRegex(skewbench.Error, r"\A.*division by zero.*\Z"):
+        with (
+            contextlib.redirect_stderr(io.StringIO()) as said,
+            self.assertRaisesRegex(skewbench.Error, r"\A.*division by zero.*\Z"),
+        ):
             skewbench.train(task, workers=2, ranks=1, progress=False)
         self.assertIn("lambda *_: 1 / 0", said.getvalue())
 
     def test_a_sweep_notices_an_edited_file(self):
         file = write_file(self.folder / "mine.py", "before")
-        sweep = write_file(self.folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n')
+        sweep = write_file(
+            self.folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n'
+        )
         (waiting,) = sweep_file.read(sweep, TRAIN).cases
         self.assertEqual(capture([*waiting.program(self.folder), "--show-case"]), (0, f"{waiting.text}\n"))
         write_file(file, "after")
         self.assertNotEqual(sweep_file.read(sweep, TRAIN).cases[0].stem, waiting.stem)
-        self.assertIn(re.search(r"@(\w+)", waiting.text)[1], capture(waiting.program(self.folder))[1].partition("train: ")[2])
+        self.assertIn(
+            re.search(r"@(\w+)", waiting.text)[1], capture(waiting.program(self.folder))[1].partition("train: ")[2]
+        )
 
     def test_mistakes_are_one_sentence(self):
         lock = threading.Lock()
-        for options, sentence in ((dict(algoritm="d2"), "algoritm"), (dict(task=torch.nn.ReLU()), "type ReLU"),
-                                  (dict(task=lambda data: lock), "cannot be sent.*lock"), (dict(task="absent.py"), "absent.py")):
+        for options, sentence in (
+            (dict(algoritm="d2"), "algoritm"),
+            (dict(task=torch.nn.ReLU()), "type ReLU"),
+            (dict(task=lambda data: lock), "cannot be sent.*lock"),
+            (dict(task="absent.py"), "absent.py"),
+        ):
             with self.subTest(sentence), self.assertRaisesRegex(skewbench.Error, rf"\A.*{sentence}.*\Z"):
                 skewbench.train(**options)
 
@@ -131,10 +154,14 @@ class Runs(FolderTest):
                     if Path(os.readlink(f"/proc/{pid}/cwd")) == self.folder:
                         yield pid
 
-        options = dict(dataset="synthetic:8x8x1,4,4000,50", model="mlp", norm="none", workers=2, ranks=1, progress=False)
+        options = dict(
+            dataset="synthetic:8x8x1,4,4000,50", model="mlp", norm="none", workers=2, ranks=1, progress=False
+        )
         for number in (signal.SIGINT, signal.SIGKILL):
-            script = ("import signal, skewbench; signal.signal(signal.SIGINT, signal.default_int_handler);"
-                      f"skewbench.train(epochs=10**6, eval_every=10**6, out='{number.name}.h5', **{options})")
+            script = (
+                "import signal, skewbench; signal.signal(signal.SIGINT, signal.default_int_handler);"
+                f"skewbench.train(epochs=10**6, eval_every=10**6, out='{number.name}.h5', **{options})"
+            )
             with subprocess.Popen([sys.executable, "-c", script], cwd=self.folder, stderr=subprocess.DEVNULL) as caller:
                 wait_for(lambda: (self.folder / f"{number.name}.running.txt").exists() or caller.poll())
                 self.assertGreater(len(list(processes())), 2)

@@ -41,10 +41,14 @@ def parse_arguments(text):
 def call_task(file, data, arguments):
     """Runs the file as a module that can import its neighbours, and returns task(data, **arguments)."""
     path = Path(file).absolute()
-    module = types.ModuleType(f"skewbench_task_{path.stem}".replace(".", "_"))  # the file may be named like a package that it imports
+    module = types.ModuleType(
+        f"skewbench_task_{path.stem}".replace(".", "_")
+    )  # the file may be named like a package that it imports
     module.__file__, sys.modules[module.__name__], sys.argv = str(path), module, [file]
     sys.path.insert(0, str(path.parent))
-    exec(compile(path.read_bytes(), str(path), "exec"), vars(module))  # cached bytecode might not match the case's digits
+    exec(
+        compile(path.read_bytes(), str(path), "exec"), vars(module)
+    )  # cached bytecode might not match the case's digits
     if not callable(getattr(module, "task", None)):
         raise Error(f"{file} must define a function task(data) that returns a skewbench.TorchTask")
     signature = inspect.signature(module.task)
@@ -72,7 +76,9 @@ class Server:
         try:
             import torch
         except ImportError as error:
-            raise Error(f"{sys.executable} cannot import PyTorch ({error}); choose another with 'make python PYTHON=...'") from None
+            raise Error(
+                f"{sys.executable} cannot import PyTorch ({error}); choose another with 'make python PYTHON=...'"
+            ) from None
         from .suite_data import Data
         from .torch_task import TaskRunner
 
@@ -97,7 +103,9 @@ class Server:
         data = self._data = Data(self._rank, self._seed, self._folder)
         task = call_task(self._file, data, self._arguments)
         runner = self._runner = TaskRunner(task, device)
-        self._takes_images = task.train is data.train and task.test is data.test and task.labels is None and task.test_labels is None
+        self._takes_images = (
+            task.train is data.train and task.test is data.test and task.labels is None and task.test_labels is None
+        )
         self._train_count = len(task.train)
         flags = int(runner.has_accuracy), int(self._takes_images)
         return platform.python_version(), torch.__version__, runner.fingerprint(), *flags, runner.eval_batch

@@ -7,7 +7,9 @@ from torch import nn
 
 import skewbench
 
-RANK_ENVIRONMENT = dict(line.partition("=")[::2] for line in open(f"/proc/{os.getppid()}/environ", errors="replace").read().split("\0"))
+RANK_ENVIRONMENT = dict(
+    line.partition("=")[::2] for line in open(f"/proc/{os.getppid()}/environ", errors="replace").read().split("\0")
+)
 RANK = int(RANK_ENVIRONMENT.get("OMPI_COMM_WORLD_RANK") or RANK_ENVIRONMENT.get("PMI_RANK", 0))
 
 
@@ -36,7 +38,10 @@ def task(data, kind="own", classes=4):
         model = nn.Sequential(nn.Linear(4, 16), nn.BatchNorm1d(16), nn.Dropout(0.2), nn.Linear(16, 4))
     else:
         model = Logistic(torch.Size(data.shape).numel(), data.classes)
-        train, test = (part if kind == "feed" else torch.utils.data.Subset(part, range(len(part))) for part in (data.train, data.test))
+        train, test = (
+            part if kind == "feed" else torch.utils.data.Subset(part, range(len(part)))
+            for part in (data.train, data.test)
+        )
     addresses = []
 
     def count_batch(model, _):

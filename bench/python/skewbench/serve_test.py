@@ -10,15 +10,29 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from analysis.fixture import BUILD, TIMEOUT, capture, wait_for, write_file
-from jobs import launch
-from jobs.end_to_end.train_run_test import RunTest, contents
 from skewbench import Error, rank, serve
+from skewbench.analysis.tests.fixture import BUILD, TIMEOUT, capture, wait_for, write_file
+from skewbench.jobs.run import launch
+from skewbench.jobs.tests.train.train_run_test import RunTest, contents
 
 TRAIN = BUILD / "bin/train"
 TASK = Path(__file__).with_name("serve_fixture.py")
-OWN = {"task": str(TASK), "workers": "5", "batch": "4", "skew": "dirichlet:0.5", "epochs": "40steps", "eval-every": "20steps"}
-IMAGES = {"dataset": "synthetic:12x10x3,4,120,140", "workers": "4", "batch": "5", "lr": "0.002", "skew": "label:80", "epochs": "12steps"}
+OWN = {
+    "task": str(TASK),
+    "workers": "5",
+    "batch": "4",
+    "skew": "dirichlet:0.5",
+    "epochs": "40steps",
+    "eval-every": "20steps",
+}
+IMAGES = {
+    "dataset": "synthetic:12x10x3,4,120,140",
+    "workers": "4",
+    "batch": "5",
+    "lr": "0.002",
+    "skew": "label:80",
+    "epochs": "12steps",
+}
 full_only = unittest.skipUnless(os.environ.get("SKEWBENCH_TEST_FULL"), "make test-full runs it")
 
 
@@ -57,17 +71,37 @@ class WithoutPyTorch(TaskTest):
         case, arguments = self.show("--task", f"{file}:c=x/y,b=1.00,a=02"), ":a=2,b=1.0,c=x%2Fy"
         self.assertEqual(case, f"train:own/x01.py@{zlib.crc32(b'first'):08x}{arguments}/own/ring/n16/iid/d_psgd/seed1")
         self.assertEqual(repr(serve.parse_arguments(arguments)), "{'a': 2, 'b': 1.0, 'c': 'x/y'}")
-        self.assertEqual(list(serve.parse_arguments(":a=False,b=true,c=None,d=none,e=1_2").values()), [False, True, None, "none", "1_2"])
+        self.assertEqual(
+            list(serve.parse_arguments(":a=False,b=true,c=None,d=none,e=1_2").values()),
+            [False, True, None, "none", "1_2"],
+        )
         self.assertEqual(self.show("--case", case), case)
         write_file(file, "second")
         self.fails("x01.py does not match", {"case": case, "task": str(file)})
 
     def test_options_that_do_not_apply_are_rejected(self):
-        for option in ("--model lenet", "--norm group", "--init pytorch", "--kernels ref", "--running-stats frozen", "--pixels 0..1",
-                       "--dataset pca", "--augment mirror", "--skew rotation:90", "--skew similar:1", "--algorithm splitnn",
-                       "--algorithm data_quantization", "--algorithm scadles:sharers=0.5"):
+        for option in (
+            "--model lenet",
+            "--norm group",
+            "--init pytorch",
+            "--kernels ref",
+            "--running-stats frozen",
+            "--pixels 0..1",
+            "--dataset pca",
+            "--augment mirror",
+            "--skew rotation:90",
+            "--skew similar:1",
+            "--algorithm splitnn",
+            "--algorithm data_quantization",
+            "--algorithm scadles:sharers=0.5",
+        ):
             self.assertRegex(self.show("--task", TASK, *option.split()), f"^train: {option} .*--task.*$")
-        for value, sentence in (("lenet", "FILE.py"), ("absent.py", "missing"), (f"{TASK}:a", "KEY=VALUE"), (f"{TASK}:a=1,a=2", "twice")):
+        for value, sentence in (
+            ("lenet", "FILE.py"),
+            ("absent.py", "missing"),
+            (f"{TASK}:a", "KEY=VALUE"),
+            (f"{TASK}:a=1,a=2", "twice"),
+        ):
             self.assertIn(sentence, self.show("--task", value))
 
     def test_an_interpreter_that_does_not_start(self):
@@ -86,7 +120,11 @@ class WithoutPyTorch(TaskTest):
               return handle.bytes[0];
             }"""
         library = str(self.folder / "cuda.so")
-        subprocess.run([os.environ.get("CXX", "c++"), "-shared", "-fPIC", "-xc++", "-", "-o", library], input=source.encode(), check=True)
+        subprocess.run(
+            [os.environ.get("CXX", "c++"), "-shared", "-fPIC", "-xc++", "-", "-o", library],
+            input=source.encode(),
+            check=True,
+        )
         self.assertEqual(rank.open_ipc_handle(bytes(range(64)).hex(), library), 2**40 + 63)
         with self.assertRaisesRegex(Error, "error 201"):
             rank.open_ipc_handle("c9" * 64, library)
@@ -96,22 +134,39 @@ class Training(TaskTest):
     def assert_like_our_network(self, kind, options, ranks=1, **named):
         want = self.passes({**IMAGES, **options, "model": "logistic"}, **named)
         got = self.passes({**IMAGES, **options, "task": f"{TASK}:kind={kind}"}, ranks, **named)
-        for name in ("train_loss", "loss", "accuracy", "accuracy_top5", "loss_of_average", "consensus_distance", "payload_bytes"):
+        for name in (
+            "train_loss",
+            "loss",
+            "accuracy",
+            "accuracy_top5",
+            "loss_of_average",
+            "consensus_distance",
+            "payload_bytes",
+        ):
             np.testing.assert_allclose(got[name], want[name], rtol=1e-4, atol=1e-6, err_msg=name)
 
     def test_the_feed_and_a_model_from_another_ranks_memory(self):
-        options = {"algorithm": "skewscout:over=fedavg,every=5,travel=3,probe=20", "topology": "complete", "augment": "mirror+crop:1"}
+        options = {
+            "algorithm": "skewscout:over=fedavg,every=5,travel=3,probe=20",
+            "topology": "complete",
+            "augment": "mirror+crop:1",
+        }
         self.assert_like_our_network("feed", {**options, "skew": "rotation:90", "eval-gossip": "1"}, ranks=2)
 
     def test_indices_with_a_holdout(self):
         self.assert_like_our_network("indices", {"holdout": "20", "pixels": "0..255-mean", "lr": "1e-6"})
 
     def test_indices_into_the_test_set_on_two_threads(self):
-        self.assert_like_our_network("indices", {"threads": "2", "eval-samples": "30"}, EVENT="assert torch.get_num_threads() == 2")
+        self.assert_like_our_network(
+            "indices", {"threads": "2", "eval-samples": "30"}, EVENT="assert torch.get_num_threads() == 2"
+        )
 
     @full_only
     def test_every_algorithm(self):
-        for name in sorted(set(re.findall(r"^algorithm\t(\w+)", capture([TRAIN, "--list"])[1], re.M)) - {"splitnn", "data_quantization"}):
+        for name in sorted(
+            set(re.findall(r"^algorithm\t(\w+)", capture([TRAIN, "--list"])[1], re.M))
+            - {"splitnn", "data_quantization"}
+        ):
             advice = re.search(r"try --topology (\w+)", capture([TRAIN, "--algorithm", name, "--show-case"])[1])
             with self.subTest(name):
                 self.assert_like_our_network("feed", {"algorithm": name, "topology": advice[1] if advice else "ring"})
@@ -141,7 +196,12 @@ class Training(TaskTest):
 
 class Failures(TaskTest):
     def test_an_exception_on_all_ranks_is_printed_once(self):
-        above = self.fails(r"rank \d: .*fixture.py raised ZeroDivisionError", {**OWN, "workers": "6", "exchange": "mpi"}, 2, EVENT="1 / 0")
+        above = self.fails(
+            r"rank \d: .*fixture.py raised ZeroDivisionError",
+            {**OWN, "workers": "6", "exchange": "mpi"},
+            2,
+            EVENT="1 / 0",
+        )
         self.assertEqual(above.count("in count_batch"), 1, above)
         self.assertNotIn("serve.py", above)
 
@@ -161,7 +221,9 @@ class Failures(TaskTest):
 
     @full_only
     def test_faults_in_setting_up(self):
-        self.assertEqual(self.fails("raised ZeroDivisionError", OWN, 2, ON_LOADING="1 / (1 - RANK)").count("in task"), 1)
+        self.assertEqual(
+            self.fails("raised ZeroDivisionError", OWN, 2, ON_LOADING="1 / (1 - RANK)").count("in task"), 1
+        )
         self.fails("different initial parameters", OWN, 2, ON_LOADING="model[0].bias.data += RANK")
         self.fails("different modules or data", OWN, 2, ON_LOADING="RANK and train.pop()")
         self.fails("pass labels=", {**OWN, "task": f"{TASK}:classes=1"})

@@ -41,14 +41,20 @@ class Data:
     def _mean_and_scale(self):
         channels, height, width = self.shape
         values = torch.tensor([float(word) for word in self._rank.ask("pixels")], dtype=torch.float32, device="cpu")
-        return values.view(2, *((1, 1) if len(values) == 2 * channels else (height, width)), channels).permute(0, 3, 1, 2).contiguous()
+        return (
+            values.view(2, *((1, 1) if len(values) == 2 * channels else (height, width)), channels)
+            .permute(0, 3, 1, 2)
+            .contiguous()
+        )
 
     def read_images(self, address, count, stored=None):
         """Converts the rank's bytes [count, H, W, C] to floats [count, C, H, W]. A larger `stored` H, W, C is cropped at the centre."""
         _, height, width = self.shape
         stored = stored or self._sizes[1:]
         top, left = (stored[0] - height) // 2, (stored[1] - width) // 2
-        pixels = tensor_at(address, count * math.prod(stored), "uint8").view(count, *stored)[:, top : top + height, left : left + width]
+        pixels = tensor_at(address, count * math.prod(stored), "uint8").view(count, *stored)[
+            :, top : top + height, left : left + width
+        ]
         mean, scale = self._mean_and_scale
         return mean.new_empty(count, *self.shape).copy_(pixels.permute(0, 3, 1, 2)).sub_(mean).mul_(scale)
 

@@ -43,8 +43,19 @@ class TorchTask:
         Error: if an argument has the wrong type, or a dataset is empty.
     """
 
-    def __init__(self, model, loss=None, train=None, test=None, labels=None, collate=None, *, test_labels=None, eval_batch=128,
-                 find_unused_parameters=False):
+    def __init__(
+        self,
+        model,
+        loss=None,
+        train=None,
+        test=None,
+        labels=None,
+        collate=None,
+        *,
+        test_labels=None,
+        eval_batch=128,
+        find_unused_parameters=False,
+    ):
         if not isinstance(model, nn.Module):
             raise Error(f"model= must be an nn.Module, but has the type {type(model).__name__}")
         if loss is not None and (not callable(loss) or isinstance(loss, type)):
@@ -98,7 +109,11 @@ def _find_alignment(loss, scores, target):
     def next_token(s, t):
         return s[:, :-1], t[:, 1:]
 
-    candidates = [lambda s, t: (s, t), lambda s, t: (s.movedim(1, -1), t), lambda s, t: (s, t.flatten())] if scores.dim() > 1 else []
+    candidates = (
+        [lambda s, t: (s, t), lambda s, t: (s.movedim(1, -1), t), lambda s, t: (s, t.flatten())]
+        if scores.dim() > 1
+        else []
+    )
     if scores.dim() == 3 and target.dim() == 2 and distance(next_token) < 1e-5 * abs(loss.item()):
         candidates.append(next_token)
     return min((align for align in candidates if distance(align) < math.inf), key=distance, default=None)
@@ -128,7 +143,11 @@ class TaskRunner:
         if not isinstance(task, TorchTask):
             raise Error(f"task() must return a skewbench.TorchTask, but returned the type {type(task).__name__}")
         self._task, self._device, self.eval_batch = task, torch.device(device), task.eval_batch
-        self._modules = {name: part.to(device) for name, part in (("", task.model), ("loss", task.loss)) if isinstance(part, nn.Module)}
+        self._modules = {
+            name: part.to(device)
+            for name, part in (("", task.model), ("loss", task.loss))
+            if isinstance(part, nn.Module)
+        }
         self._is_training = None
         self._read_signature(getattr(task.model, "_orig_mod", task.model).forward)  # torch.compile hides the signature
         sample = self.batch("train", [i * len(task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
@@ -139,9 +158,13 @@ class TaskRunner:
 
         self._align = _find_alignment(*probe(False))  # also gives lazy modules their parameters
         losses = []
-        self._flat = FlatModule(self._modules, lambda: losses.append(probe(True)[0].item()), task.find_unused_parameters)
+        self._flat = FlatModule(
+            self._modules, lambda: losses.append(probe(True)[0].item()), task.find_unused_parameters
+        )
         if abs(probe(True)[0].item() - losses[0]) > 1e-5 * abs(losses[0]):
-            warnings.warn("the task keeps state outside its parameters and buffers, so results depend on the number of ranks")
+            warnings.warn(
+                "the task keeps state outside its parameters and buffers, so results depend on the number of ranks"
+            )
         self._flat.release()
         self._first_batch = self._load(sample, key)[0]
         self.tensors, self.has_accuracy = self._flat.tensors, self._align is not None
@@ -163,7 +186,9 @@ class TaskRunner:
             torch.cuda.manual_seed_all(seed)
         random.seed(seed)
         if "numpy" in sys.modules:
-            sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes, since both use the same generator
+            sys.modules["numpy"].random.seed(
+                seed >> 24
+            )  # other bits than PyTorch takes, since both use the same generator
 
     def _load(self, batch, key):
         """Seeds the generators, and returns the batch on the device and its number of samples."""
@@ -171,7 +196,9 @@ class TaskRunner:
         if isinstance(batch, _Selection):
             count = len(batch.indices)
             if count:
-                batch = (self._task.collate or batches.collate)(batches.fetch(getattr(self._task, batch.part), batch.indices))
+                batch = (self._task.collate or batches.collate)(
+                    batches.fetch(getattr(self._task, batch.part), batch.indices)
+                )
         else:
             count = len(batch[0])
             if count and self._task.collate:
@@ -185,14 +212,20 @@ class TaskRunner:
         while type(layer) is nn.Sequential and len(layer):
             layer = layer[0]
         if type(layer).__module__.startswith("torch.nn.modules.") and not isinstance(layer, nn.Identity):
-            remedy = "pass loss=" if self._task.loss is None else f"keep only the target and one input of the columns {list(batch)}"
+            remedy = (
+                "pass loss="
+                if self._task.loss is None
+                else f"keep only the target and one input of the columns {list(batch)}"
+            )
             raise Error(f"nn.{type(layer).__name__} takes one tensor and not a whole batch, so {remedy}")
         return self._task.model(batch)
 
     def _call_with_columns(self, batch):
         model, has_own_loss, key = self._task.model, self._task.loss is None, batches.target_key(batch)
         split_column = self._task.labels if isinstance(self._task.labels, str) else None
-        tensors = {name: value for name, value in batch.items() if torch.is_tensor(value) and name not in (key, split_column)}
+        tensors = {
+            name: value for name, value in batch.items() if torch.is_tensor(value) and name not in (key, split_column)
+        }
         named = {name: value for name, value in batch.items() if name in self._names and name != key}
         if not named and (self._needs_position or not self._takes_any_name):
             if self._takes_one and (has_own_loss or len(tensors) != 1 or self._names == ["batch"]):
@@ -222,13 +255,17 @@ class TaskRunner:
                 module.train(is_training)
         target = batches.target_of(batch)
         if target is None and self._task.loss is not None:
-            raise Error("loss= needs a target, so a sample must be a tuple (inputs..., target) or a dict with the key 'label' or 'labels'")
+            raise Error(
+                "loss= needs a target, so a sample must be a tuple (inputs..., target) or a dict with the key 'label' or 'labels'"
+            )
         with torch.set_grad_enabled(is_training):
             output = self._call(batch)
             if self._task.loss is None:
                 loss = _own_loss(output)
             else:
-                is_wrapped = _field(output, "logits") is not None and not isinstance(output, tuple) and type(output) is not dict
+                is_wrapped = (
+                    _field(output, "logits") is not None and not isinstance(output, tuple) and type(output) is not dict
+                )
                 loss = self._task.loss(_scores(output) if is_wrapped else output, target)
         if not torch.is_tensor(loss) or loss.numel() != 1:
             found = f"shape {tuple(loss.shape)}" if torch.is_tensor(loss) else f"type {type(loss).__name__}"
@@ -246,7 +283,10 @@ class TaskRunner:
             test = batches.read_labels("test", task.test, task.labels)
         else:
             test = train[:1] * len(task.test)
-        groups = [sorted(group, key=lambda label: (isinstance(label, str), label)) for group in (set(train), set(test) - set(train))]
+        groups = [
+            sorted(group, key=lambda label: (isinstance(label, str), label))
+            for group in (set(train), set(test) - set(train))
+        ]
         number = {label: i for i, label in enumerate(groups[0] + groups[1])}
         return {"train": [number[label] for label in train], "test": [number[label] for label in test]}
 
@@ -262,7 +302,9 @@ class TaskRunner:
         for tensor in tensors:
             if torch.is_tensor(tensor) and tensor.layout == torch.strided and tensor.numel():
                 tensor = tensor.detach().cpu().contiguous()
-                digest = zlib.crc32((ctypes.c_char * (tensor.numel() * tensor.element_size())).from_address(tensor.data_ptr()), digest)
+                digest = zlib.crc32(
+                    (ctypes.c_char * (tensor.numel() * tensor.element_size())).from_address(tensor.data_ptr()), digest
+                )
         return f"{digest:08x}"
 
     def place(self, offsets):

@@ -47,7 +47,9 @@ class Worker:
         self.runner = TaskRunner(TorchTask(model, loss, data, options.pop("test", data), **options))
         *offsets, size = itertools.accumulate([0] + [rows * columns + 3 for _, _, rows, columns in self.runner.tensors])
         self.runner.place(offsets)
-        self.ranges = {name: slice(at, at + rows * columns) for (name, _, rows, columns), at in zip(self.runner.tensors, offsets)}
+        self.ranges = {
+            name: slice(at, at + rows * columns) for (name, _, rows, columns), at in zip(self.runner.tensors, offsets)
+        }
         self.x = torch.full((size,), torch.nan)
         self.runner.initial_parameters(self.x)
 
@@ -69,11 +71,19 @@ class TaskTest(unittest.TestCase):
 class CallTest(TaskTest):
     def test_a_pair_of_named_inputs_and_target_is_passed_by_name(self):
         model, named = nn.Bilinear(6, 6, 3), [({"input2": x.abs(), "input1": x}, y) for x, y in VECTORS]
-        self.assertTrue(torch.equal(Worker(copy.deepcopy(model), named).gradient(), Worker(model, TensorDataset(X, X.abs(), Y)).gradient()))
+        self.assertTrue(
+            torch.equal(
+                Worker(copy.deepcopy(model), named).gradient(), Worker(model, TensorDataset(X, X.abs(), Y)).gradient()
+            )
+        )
 
     def test_common_slips_name_their_remedy(self):
         columns = [{"x": x, "id": 0, "label": y} for x, y in VECTORS]
-        for options, remedy in (({"loss": None}, "pass loss="), ({"data": (X, X)}, "TensorDataset"), ({"data": columns}, "one input")):
+        for options, remedy in (
+            ({"loss": None}, "pass loss="),
+            ({"data": (X, X)}, "TensorDataset"),
+            ({"data": columns}, "one input"),
+        ):
             with self.assertRaisesRegex(Error, remedy):
                 Worker(nn.Sequential(nn.Linear(6, 3)), **options)
 
@@ -100,7 +110,9 @@ class ModuleTest(TaskTest):
                     parameter.data -= 0.1 * parameter.grad
         for name, at in worker.ranges.items():
             self.assertLess((worker.x[at] - plain.state_dict()[name].flatten()).abs().max(), tolerance, name)
-        self.assertAlmostEqual(worker.evaluate()[0] / 50, F.cross_entropy(plain.eval()(*data[:50][:-1]), Y[:50]).item(), delta=tolerance)
+        self.assertAlmostEqual(
+            worker.evaluate()[0] / 50, F.cross_entropy(plain.eval()(*data[:50][:-1]), Y[:50]).item(), delta=tolerance
+        )
         return list(worker.ranges)
 
     def test_parameters_and_gradients_are_views(self):
@@ -110,27 +122,41 @@ class ModuleTest(TaskTest):
         for name, parameter in model.named_parameters():
             self.assertEqual(parameter.data_ptr(), worker.x[worker.ranges[name]].data_ptr())
             self.assertEqual(parameter.grad.data_ptr(), gradient[worker.ranges[name]].data_ptr())
-        vectors = [(kind, 4, 1) for kind in ("bias", "norm_scale", "norm_shift", "running_statistic", "running_statistic")]
+        vectors = [
+            (kind, 4, 1) for kind in ("bias", "norm_scale", "norm_shift", "running_statistic", "running_statistic")
+        ]
         self.assertEqual([row[1:] for row in worker.runner.tensors], [("weight", 4, 6), *vectors])
 
     def test_tied_frozen_and_constant_tensors(self):
-        model = Module(lambda m, t: m.fc(m.table(t).mean(1)) + m.mask, table=nn.Embedding(6, 6), mask=torch.tensor([0] * 5 + [-torch.inf]))
+        model = Module(
+            lambda m, t: m.fc(m.table(t).mean(1)) + m.mask,
+            table=nn.Embedding(6, 6),
+            mask=torch.tensor([0] * 5 + [-torch.inf]),
+        )
         model.table.weight, model.fc.bias.requires_grad = model.fc.weight, False
         self.assertEqual(self.assert_trains_like_pytorch(model, TEXTS), ["fc.weight"])
 
     def test_recurrent_layers_sparse_gradients_and_two_inputs(self):
         for kind in (nn.LSTM, nn.GRU):
-            parts = {"table": nn.Embedding(6, 4, sparse=True), "rnn": kind(4, 3, 2, batch_first=True, bidirectional=True)}
+            parts = {
+                "table": nn.Embedding(6, 4, sparse=True),
+                "rnn": kind(4, 3, 2, batch_first=True, bidirectional=True),
+            }
             model = Module(lambda m, t, x: m.fc(m.rnn(m.table(t))[0][:, -1] + x), **parts)
             self.assert_trains_like_pytorch(model, TensorDataset(TOKENS, X, Y))
 
     def test_transformer(self):
-        parts = {"table": nn.Embedding(6, 6), "layer": nn.TransformerEncoderLayer(6, 2, 8, dropout=0.0, batch_first=True)}
+        parts = {
+            "table": nn.Embedding(6, 6),
+            "layer": nn.TransformerEncoderLayer(6, 2, 8, dropout=0.0, batch_first=True),
+        }
         self.assert_trains_like_pytorch(Module(lambda m, t: m.fc(m.layer(m.table(t))[:, 0]), **parts), TEXTS)
 
     def test_other_precisions(self):
         for dtype, tolerance in ((torch.float64, 1e-5), (torch.bfloat16, 1e-2)):
-            self.assert_trains_like_pytorch(Module(lambda m, x: m.fc(x.to(dtype)).float()).to(dtype), tolerance=tolerance)
+            self.assert_trains_like_pytorch(
+                Module(lambda m, x: m.fc(x.to(dtype)).float()).to(dtype), tolerance=tolerance
+            )
 
     def test_batch_norm_hands_over_the_statistics_of_the_batch(self):
         worker = Worker(nn.BatchNorm1d(6))
@@ -147,7 +173,11 @@ class ModuleTest(TaskTest):
             self.assertEqual(len(self.assert_trains_like_pytorch(wrap(nn.Linear(6, 3)))), 4)
 
     def test_moving_averages_however_they_are_written(self):
-        writes = (lambda m, v: m.mean.copy_(v), lambda m, v: m.mean.data.copy_(v), lambda m, v: setattr(m.mean, "data", v))
+        writes = (
+            lambda m, v: m.mean.copy_(v),
+            lambda m, v: m.mean.data.copy_(v),
+            lambda m, v: setattr(m.mean, "data", v),
+        )
         for write in (*writes, lambda m, v: setattr(m, "mean", v)):
 
             def centre(m, x):
@@ -166,10 +196,12 @@ class ModuleTest(TaskTest):
         self.assertTrue(worker.gradient()[worker.ranges["loss.fc.bias"]].all())
 
     def test_writes_in_forward_reach_neither_x_nor_the_next_worker(self):
-        for model in (Module(lambda m, t: m.fc(m.table(t).mean(1)), table=nn.Embedding(6, 6, max_norm=0.5)),
-                      Module(lambda m, t: (m.fc.weight.data.tril_(), m.fc(t.float()))[1]),
-                      Module(lambda m, t: (m.fc.weight.data.clamp_(-1, 1), m.fc(t.float()))[1]),
-                      Module(lambda m, t: m.fc(t / m.calls.add_(1)), calls=torch.tensor(0))):
+        for model in (
+            Module(lambda m, t: m.fc(m.table(t).mean(1)), table=nn.Embedding(6, 6, max_norm=0.5)),
+            Module(lambda m, t: (m.fc.weight.data.tril_(), m.fc(t.float()))[1]),
+            Module(lambda m, t: (m.fc.weight.data.clamp_(-1, 1), m.fc(t.float()))[1]),
+            Module(lambda m, t: m.fc(t / m.calls.add_(1)), calls=torch.tensor(0)),
+        ):
             with self.assertWarnsRegex(UserWarning, "for one batch only|reset after every batch"):
                 worker = Worker(model, TEXTS)
                 before = worker.x.add_(1).clone()
@@ -220,9 +252,13 @@ class DataTest(TaskTest):
     def test_stored_targets_are_used_only_if_samples_confirm_them(self):
         for targets, reads in ((Y, 64), (Y.flip(0), 264), (Y[:5], 264), (None, 264)):
             data = Samples(targets=targets)
-            runner = Worker(Module(), ConcatDataset([Subset(data, range(50, 200)), Subset(data, range(50))]), test=VECTORS).runner
+            runner = Worker(
+                Module(), ConcatDataset([Subset(data, range(50, 200)), Subset(data, range(50))]), test=VECTORS
+            ).runner
             data.reads = 0
-            self.assertEqual([runner.labels("train"), runner.labels("train"), data.reads], [Y.roll(-50).tolist()] * 2 + [reads])
+            self.assertEqual(
+                [runner.labels("train"), runner.labels("train"), data.reads], [Y.roll(-50).tolist()] * 2 + [reads]
+            )
 
     def test_labels_are_numbered_alike_in_both_sets(self):
         runner = Worker(Module(), labels=["c", "b"] * 100, test_labels=lambda sample: "abc"[sample[1]]).runner
@@ -238,15 +274,21 @@ class DataTest(TaskTest):
             import datasets
         except ImportError:
             self.skipTest("this interpreter lacks the package datasets")
-        table = datasets.Dataset.from_dict({"text": ["a"] * 200, "input_ids": TOKENS.tolist(), "label": Y.tolist(), "site": [7, 4] * 100})
+        table = datasets.Dataset.from_dict(
+            {"text": ["a"] * 200, "input_ids": TOKENS.tolist(), "label": Y.tolist(), "site": [7, 4] * 100}
+        )
         order, model = list(range(199, -1, -1)), Classifier(6, 3)
         expected, table = Worker(copy.deepcopy(model), Subset(TEXTS, order)), table.select(order)
         for form, loss in itertools.product((None, "torch", "numpy"), (None, F.cross_entropy)):
             worker = Worker(copy.deepcopy(model), table.with_format(form), loss, labels="site")
             self.assertTrue(torch.equal(worker.gradient(), expected.gradient()))
             self.assertEqual((worker.evaluate(), worker.runner.labels("test")), (expected.evaluate(), [0, 1] * 100))
-        self.assertEqual(Worker(nn.EmbeddingBag(6, 3), table.remove_columns("site")).runner.labels("train"), Y[order].tolist())
-        parity = table.with_transform(lambda rows: {"input_ids": rows["input_ids"], "label": [y % 2 for y in rows["label"]]})
+        self.assertEqual(
+            Worker(nn.EmbeddingBag(6, 3), table.remove_columns("site")).runner.labels("train"), Y[order].tolist()
+        )
+        parity = table.with_transform(
+            lambda rows: {"input_ids": rows["input_ids"], "label": [y % 2 for y in rows["label"]]}
+        )
         self.assertEqual(Worker(model, parity).runner.labels("train"), (Y[order] % 2).tolist())
         for wrong in (datasets.DatasetDict(train=table), table.to_iterable_dataset()):
             self.assertRaisesRegex(Error, "train=.* must be a", Worker, model, wrong)
@@ -258,8 +300,11 @@ class DataTest(TaskTest):
             scores = 9 * F.one_hot(t.roll(-1, 1), 6) + m.fc.bias
             return scores, F.cross_entropy(scores[:, :-1].mT, y[:, 1:])
 
-        for function, loss in ((lambda m, t: 9 * F.one_hot(t, 6) + m.fc.bias, lambda s, y: F.cross_entropy(s.mT, y)),
-                               (lambda m, t: (9 * F.one_hot(t, 6) + m.fc.bias).mT, F.cross_entropy), (next_token, None)):
+        for function, loss in (
+            (lambda m, t: 9 * F.one_hot(t, 6) + m.fc.bias, lambda s, y: F.cross_entropy(s.mT, y)),
+            (lambda m, t: (9 * F.one_hot(t, 6) + m.fc.bias).mT, F.cross_entropy),
+            (next_token, None),
+        ):
             self.assertEqual(Worker(Module(function), TensorDataset(TOKENS, target), loss).evaluate()[1:], (50, 50))
 
     def test_ties_go_to_the_lower_class_and_nan_misses(self):
@@ -273,9 +318,21 @@ class ErrorTest(TaskTest):
     def test_each_fault_gives_its_sentence(self):
         ragged = [(X[0, :n], 0) for n in (5, 6)]
         for sentence, model, options in (
-            ("fc.bias changed shape from (6,) to (7,)", after_probe(lambda m: setattr(m.fc.bias, "data", torch.zeros(7))), {}),
-            ("fc.weight changed shape from (6, 6) to (7, 6)", after_probe(lambda m: setattr(m, "fc", nn.Linear(6, 7))), {}),
-            ("replaced, removed or froze parameter fc.weight", after_probe(lambda m: setattr(m, "fc", nn.Linear(6, 6))), {}),
+            (
+                "fc.bias changed shape from (6,) to (7,)",
+                after_probe(lambda m: setattr(m.fc.bias, "data", torch.zeros(7))),
+                {},
+            ),
+            (
+                "fc.weight changed shape from (6, 6) to (7, 6)",
+                after_probe(lambda m: setattr(m, "fc", nn.Linear(6, 7))),
+                {},
+            ),
+            (
+                "replaced, removed or froze parameter fc.weight",
+                after_probe(lambda m: setattr(m, "fc", nn.Linear(6, 6))),
+                {},
+            ),
             ("added parameter more.weight", after_probe(lambda m: setattr(m, "more", nn.Linear(6, 6))), {}),
             ("wrote to parameter fc.bias", after_probe(lambda m: m.fc.bias.detach().zero_()), {}),
             ("buffer late changed", after_probe(lambda m: m.late.data.add_(1), late=torch.zeros(1)), {}),

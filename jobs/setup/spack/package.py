@@ -1,8 +1,7 @@
 """Spack recipe of skewbench, for Spack 1.0 or later. README.md says how to use it, and that it is untried."""
 
-from spack_repo.builtin.build_systems.makefile import MakefilePackage
-
 from spack.package import *
+from spack_repo.builtin.build_systems.makefile import MakefilePackage
 
 
 class Skewbench(MakefilePackage):
@@ -41,8 +40,16 @@ class Skewbench(MakefilePackage):
     def variables(self):
         """The variables of every call of make. Spack's compiler wrappers add the dependencies' folders."""
         spec = self.spec
-        march = {"x86_64": "x86-64", "aarch64": "armv8-a"}.get(spec.target.generic.name, spec.target.generic.name.replace("_", "-"))
-        variables = ["APT=no", "PIP=no", f"PYTHON3={spec['python'].command.path}", f"MPICXX={spec['mpi'].mpicxx}", f"MARCH={march}"]
+        march = {"x86_64": "x86-64", "aarch64": "armv8-a"}.get(
+            spec.target.generic.name, spec.target.generic.name.replace("_", "-")
+        )
+        variables = [
+            "APT=no",
+            "PIP=no",
+            f"PYTHON3={spec['python'].command.path}",
+            f"MPICXX={spec['mpi'].mpicxx}",
+            f"MARCH={march}",
+        ]
         if spec.satisfies("+cuda"):
             return [*variables, f"NVCC={spec['cuda'].prefix.bin.nvcc}", "HAS_CUDNN=1", "HAS_NCCL=1"]
         return [*variables, "NVCC="]

@@ -1,0 +1,1 @@
+"""Results of the communication benchmark."""

@@ -1,0 +1,1 @@
+"""Published tables and claims, compared with our runs."""

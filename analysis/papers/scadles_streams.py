@@ -1,0 +1,134 @@
+"""Prints ScaDLES's Fig. 6 or Fig. 9 beside the runs of jobs/sweeps/scadles-streams.toml, as Markdown.
+
+    build/venv/bin/python -m skewbench.analysis.papers.scadles_streams 6
+
+results/summaries/scadles-streams.md shows and explains both tables.
+"""
+
+import argparse
+import csv
+import sys
+
+import numpy as np
+
+from skewbench import Error
+from skewbench.analysis.report import layout
+from skewbench.analysis.runs import stored
+from skewbench.paths import ROOT
+
+PUBLISHED = ROOT / "results/published/scadles_streams.csv"
+RUNS = ROOT / "results/summaries/scadles-streams.csv"
+RATES = {  # samples per second of each worker, as in the sweep file
+    "S1": "50,38,12,36,34,13,82,40",
+    "S1'": "92,38,62,42,48,88,90,22,44,28",
+    "S2'": "270,218,300,246,232,284,284,236,274,228",
+}
+METHODS = {"DDL": "all_reduce_sgd", "ScaDLES": "scadles"}  # the paper's name: our algorithm
+MODELS = ("ResNet-152", "VGG-19")
+INJECTIONS = {  # the paper's alpha and beta: our algorithm, as results spell it
+    "0.5": "scadles:sharers=0.5",
+    "0.25": "scadles:sharers=0.25,shared=0.25",
+    "0.1": "scadles:sharers=0.1,shared=0.1",
+    "0.05": "scadles:sharers=0.05,shared=0.05",
+}
+BYTES_PER_KB = 1024  # the paper counts 3 KB for an image of 3,072 bytes
+
+
+def published_value(**wanted):
+    """Returns the value of the published row whose columns have the `wanted` texts, in the unit of its metric."""
+    with open(PUBLISHED, newline="", encoding="utf-8") as file:
+        for row in csv.DictReader(file):
+            if wanted.items() <= row.items():
+                return float(row["value"])
+    raise LookupError(f"{PUBLISHED.name} has no row with {wanted}")
+
+
+def published_seconds(stream, method, model):
+    """Returns the mean seconds between two points of a curve in Fig. 6."""
+    return published_value(metric="seconds_between_points", skew_value=stream, algorithm=method, model=model)
+
+
+def published_kb(stream, fraction):
+    """Returns the least and the most KB that a step injects in Fig. 9."""
+    setting = {"skew_value": stream, "hyperparams": f"alpha=beta={fraction}"}
+    return published_value(metric="KB_per_iteration_min", **setting), published_value(
+        metric="KB_per_iteration_max", **setting
+    )
+
+
+def seconds_between_evaluations(run):
+    """Returns the mean virtual seconds between two evaluations. Like Fig. 6, it leaves out the time before the first."""
+    after_start = run.seconds("virtual")[1:]
+    return np.diff(after_start).mean()
+
+
+def injected_kb(run):
+    """Returns the KB that all workers inject in each step of a run that is evaluated after every step.
+
+    The driver counts a sample once for each receiver. The paper counts it once, and so does this function.
+    """
+    workers = int(run.config["workers"])
+    receivers = workers - 1
+    sent_so_far = run.recorded["injected_bytes"].mean(axis=1) * workers  # a line of a CSV keeps only the mean
+    return np.diff(sent_so_far) / receivers / BYTES_PER_KB
+
+
+def find_run(runs, stream, algorithm):
+    """Returns the run of `algorithm` on a stream such as "S1". Raises LookupError."""
+    for run in runs:
+        if run.config["stream"] == RATES[stream] and run.config["algorithm"] == algorithm:
+            return run
+    raise LookupError(f"there is no run of {algorithm} on {stream}; run make streams")
+
+
+def figure6(runs):
+    """Returns the table of seconds for 200 steps."""
+    rows = []
+    for method, algorithm in METHODS.items():
+        for stream in RATES:
+            seconds = [published_seconds(stream, method, model) for model in MODELS]
+            seconds.append(seconds_between_evaluations(find_run(runs, stream, algorithm)))
+            rows.append([method, stream, *(f"{value:,.1f}" for value in seconds)])
+    header = ["method", "stream", *(f"published, {model}" for model in MODELS), "ours"]
+    return layout.Block("Seconds for 200 steps", header, rows, labels=2)
+
+
+def _range_text(least, most):
+    return f"{least:,.0f} to {most:,.0f}"
+
+
+def figure9(runs):
+    """Returns the table of KB injected in a step."""
+    rows = []
+    for stream in RATES:
+        for fraction, algorithm in INJECTIONS.items():
+            least, most = published_kb(stream, fraction)
+            ours = injected_kb(find_run(runs, stream, algorithm))
+            rows.append(
+                [stream, fraction, _range_text(least, most), _range_text(ours.min(), ours.max()), f"{ours.mean():,.0f}"]
+            )
+    return layout.Block(
+        "KB injected in a step", ["stream", "alpha = beta", "published", "ours", "our mean"], rows, labels=2
+    )
+
+
+FIGURES = {"6": figure6, "9": figure9}
+
+
+def main(arguments=None):
+    parser = argparse.ArgumentParser(prog="analysis.scadles_streams", description=__doc__.splitlines()[0])
+    parser.add_argument("figure", choices=FIGURES, help="the number of the figure in the paper")
+    options = parser.parse_args(arguments)
+    try:
+        cases = list(stored.cases(RUNS).values())
+        block = FIGURES[options.figure]([case.run for case in cases])
+    except (LookupError, Error) as error:
+        print(f"scadles_streams: {error}", file=sys.stderr)
+        return 1
+    block.notes += stored.notes(cases)
+    print(layout.as_markdown(block))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

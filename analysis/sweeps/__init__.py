@@ -1,0 +1,1 @@
+"""Sweep files, their cases, and the state of each case."""

@@ -1,0 +1,59 @@
+"""Helpers shared by the Python tests of all folders."""
+
+import contextlib
+import os
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from skewbench.paths import ROOT
+
+BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")).resolve()
+TIMEOUT = 200  # seconds; only keeps a broken test from hanging
+
+
+class FolderTest(unittest.TestCase):
+    """Gives each test an empty temporary `folder` whose name starts with `prefix`."""
+
+    prefix = None
+
+    def setUp(self):
+        temporary = tempfile.TemporaryDirectory(prefix=self.prefix)
+        self.addCleanup(temporary.cleanup)
+        self.folder = Path(temporary.name).resolve()
+
+
+def write_file(path, content, executable=False):
+    """Writes text or bytes, creating the parent folders, and returns the path."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+    if executable:
+        path.chmod(0o755)
+    return path
+
+
+def capture(command, **options):
+    """Runs a command and returns its exit code and its combined output."""
+    done = subprocess.run(
+        command,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
+        errors="replace",
+        timeout=TIMEOUT,
+        **options,
+    )
+    return done.returncode, done.stdout
+
+
+def wait_for(condition):
+    """Polls condition() and returns its first true value."""
+    deadline = time.monotonic() + TIMEOUT
+    while time.monotonic() < deadline:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if value := condition():
+                return value
+        time.sleep(0.02)
+    raise AssertionError("the condition never became true")

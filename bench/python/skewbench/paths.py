@@ -1,0 +1,24 @@
+"""Where the suite's files are. A clone and an installed package have the same folders below ROOT."""
+
+import os
+from pathlib import Path
+
+from skewbench import Error
+
+_PACKAGE = Path(__file__).resolve().parent
+IN_CLONE = not (_PACKAGE / "jobs").is_dir()
+
+# Holds jobs/, analysis/, partitions/, results/ and build/.
+ROOT = _PACKAGE.parents[2] if IN_CLONE else _PACKAGE
+# Holds the compiled programs, in bin/.
+BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
+# New results go to results/ below this folder.
+WORK = ROOT if IN_CLONE else Path.cwd()
+
+
+def program(name: str) -> Path:
+    """Returns the path of a compiled program, such as "train". Raises Error if it is not built."""
+    path = BUILD / "bin" / name
+    if not os.access(path, os.X_OK):
+        raise Error(f"{path} is not built; run `make build`")
+    return path

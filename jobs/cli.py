@@ -1,0 +1,54 @@
+"""The command `skewbench`. Each subcommand is the function `command` of a module in commands/."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+
+import click
+
+from skewbench import Error
+
+# In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
+COMMANDS = {
+    "train": "Train one case.",
+    "list": "List algorithms, topologies, skews, codecs and models.",
+    "data": "Fetch, prepare or split a dataset.",
+    "sweep": "Run a grid of cases, here or through Slurm.",
+    "report": "Make the table, figures and HTML page of results.",
+    "paper": "Reproduce published tables and test the papers' claims.",
+    "rerun": "Train a stored run again, and compare the two.",
+    "topology": "Describe and compare communication graphs.",
+    "bench": "Measure communication, kernels and training speed.",
+}
+
+
+class Commands(click.Group):
+    """Loads the subcommands of COMMANDS on demand."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(COMMANDS)
+
+    def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
+        if name not in COMMANDS:
+            return None
+        return importlib.import_module(f"skewbench.jobs.commands.{name}").command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Commands"):
+            formatter.write_dl(list(COMMANDS.items()))
+
+
+@click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
+def skewbench() -> None:
+    """Benchmarks for decentralized deep learning on skewed (non-IID) data."""
+
+
+def main() -> None:
+    """Runs the command. A fault that the user can mend ends it with one sentence and exit code 1."""
+    try:
+        skewbench(prog_name="skewbench")
+    except Error as error:
+        sys.exit(f"skewbench: {error}")
+    except OSError as error:
+        sys.exit(f"skewbench: {error.filename or 'system error'}: {error.strerror}")

@@ -1,0 +1,1 @@
+"""The subcommands of `skewbench`, one module each."""

@@ -1,0 +1,152 @@
+"""A Slurm cluster on this host, for tests: munged, slurmctld and several slurmd on separate ports, all writing to one folder.
+
+    with Cluster(folder) as cluster:
+        subprocess.run(["sbatch", script], env=cluster.environment)
+
+Daemons and jobs run in a PID namespace that ends when the `with` block exits or its process dies. No process is left behind, and no
+outside process can be signalled. proctrack/linuxproc finds the processes to signal for a job by their ancestry.
+"""
+
+import os
+import re
+import shutil
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where the daemons are
+DAEMONS = ("munged", "slurmctld", "slurmd")
+NAMESPACE = ("unshare", "--fork", "--pid", "--mount-proc")
+
+# cred_expire: how long a requeued job waits. OverTimeLimit: minutes that a job may exceed its limit, since the host may be
+# busy. No plugin that needs cgroups, a database or PMIx.
+CONFIGURATION = """\
+ClusterName=skewbench
+SlurmctldHost={host}(127.0.0.1)
+SlurmctldPort={port}
+SlurmUser=root
+SlurmdUser=root
+AuthType=auth/munge
+AuthInfo=socket={folder}/munge.socket,cred_expire=10
+StateSaveLocation={folder}/state
+SlurmdSpoolDir={folder}/%n
+SlurmctldPidFile={folder}/slurmctld.pid
+SlurmdPidFile={folder}/%n.pid
+SlurmctldLogFile={folder}/slurmctld.log
+SlurmdLogFile={folder}/%n.log
+SlurmdParameters=config_overrides
+ProctrackType=proctrack/linuxproc
+SelectType=select/cons_tres
+SelectTypeParameters=CR_Core
+MpiDefault=none
+ReturnToService=2
+OverTimeLimit=1
+SchedulerParameters=sched_interval=1,sched_min_interval=100000,bf_interval=1,batch_sched_delay=0,default_queue_depth=1000
+PartitionName=all Nodes=ALL Default=YES State=UP
+"""
+
+# The shell is PID 1 of the namespace. It exits when its input closes, and the kernel then kills all other processes there.
+START = """\
+munged --force --key-file=munge.key --socket="$PWD/munge.socket" --pid-file="$PWD/munge.pid" --log-file="$PWD/munge.log" \
+--seed-file="$PWD/munge.seed"
+slurmctld -D &
+for node; do slurmd -D -N "$node" & done
+read -r
+"""
+
+
+def missing():
+    """Returns why Slurm cannot run here, or an empty string if it can."""
+    if os.geteuid() != 0:
+        return "only root can start slurmd"
+    if absent := [name for name in DAEMONS if not shutil.which(name, path=PATH)]:
+        return f"no {', '.join(absent)}: apt-get install slurm-wlm munge"
+    tried = subprocess.run([*NAMESPACE, "true"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return f"no namespace for its processes: {tried.stdout.strip()}" if tried.returncode else ""
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [one.getsockname()[1] for one in sockets]
+    for one in sockets:
+        one.close()
+    return ports
+
+
+class Cluster:
+    """Nodes n1, n2, ... that claim `cpus` processors each, whatever this host has."""
+
+    def __init__(self, folder, nodes=4, cpus=2):
+        self.folder, self.nodes = Path(folder), [f"n{number}" for number in range(1, nodes + 1)]
+        # Open MPI treats the nodes as separate hosts: it would crash in their shared memory, and does not know that they share cores.
+        self.environment = {
+            **os.environ,
+            "PATH": PATH,
+            "SLURM_CONF": str(self.folder / "slurm.conf"),
+            "OMPI_MCA_btl": "self,tcp",
+            "OMPI_MCA_btl_tcp_if_include": "lo",
+            "OMPI_MCA_mpi_yield_when_idle": "1",
+            "OMPI_ALLOW_RUN_AS_ROOT": "1",
+            "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
+        }
+        host, (port, *ports) = socket.gethostname(), free_ports(nodes + 1)
+        described = [
+            f"NodeName={name} NodeHostname={host} NodeAddr=127.0.0.1 Port={port} CPUs={cpus}\n"
+            for name, port in zip(self.nodes, ports)
+        ]
+        (self.folder / "slurm.conf").write_text(
+            "".join(described) + CONFIGURATION.format(host=host, port=port, folder=self.folder)
+        )
+        # Slurm 24 requires cgroups unless they are disabled; Slurm 22 does not recognise that setting.
+        if int(re.search(r"\d+", self.ask("slurmd", "-V"))[0]) >= 24:
+            (self.folder / "cgroup.conf").write_text("CgroupPlugin=disabled\n")
+
+    def __enter__(self):
+        for name in ("state", *self.nodes):
+            (self.folder / name).mkdir()
+        key = self.folder / "munge.key"
+        key.write_bytes(os.urandom(128))
+        key.chmod(0o600)
+        with open(self.folder / "daemons.out", "wb") as output:
+            self.daemons = subprocess.Popen(
+                [*NAMESPACE, "bash", "-c", START, "bash", *self.nodes],
+                cwd=self.folder,
+                env=self.environment,
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+            )
+        try:
+            self.wait(
+                "Slurm",
+                lambda: self.ask("sinfo", "--noheader", "--format=%D", "--states=idle").strip() == str(len(self.nodes)),
+            )
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.daemons.stdin.close()
+        self.daemons.wait()
+
+    def ask(self, *command):
+        return subprocess.run(
+            command, env=self.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60
+        ).stdout
+
+    def wait(self, what, condition, seconds=60):
+        """Polls condition() and returns its first true value."""
+        deadline = time.monotonic() + seconds
+        while not (answer := condition()):
+            if time.monotonic() > deadline:
+                logs = "".join(
+                    f"{path.name}: {''.join(path.read_text().splitlines(True)[-5:])}"
+                    for path in self.folder.glob("*.log")
+                )
+                raise TimeoutError(
+                    f"{what}: not within {seconds} s\n{self.ask('squeue', '--array')}{self.ask('sinfo')}{logs}"
+                )
+            time.sleep(0.1)
+        return answer

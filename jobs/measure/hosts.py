@@ -1,0 +1,225 @@
+"""Makes several hosts on this machine and runs an MPI program on them. Needs root, iproute2 and Open MPI.
+
+    python3 -m skewbench.jobs.measure.hosts --hosts 4 --rate 1gbit -- build/bin/comm_bench
+
+A host has its own name, network and /dev/shm. It shares the files and the cores of the machine. A switch connects the hosts.
+Their namespaces have no names and nothing is added to the machine's network, so any number of these clusters can run side by side.
+The kernel removes a namespace with its last process, and no process outlives this one, even if it is killed.
+"""
+
+import argparse
+import contextlib
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.jobs.run import launch
+
+PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where ip and tc are
+MAX_HOSTS = 254
+SUBNET = "10.0.0"
+QUEUE = "burst 16kb latency 400ms"  # a message that fits into the burst is not slowed down
+LARGEST_PACKET = 15000  # bytes; the queue would cut a packet above its burst into frames, which takes more processor time than all else
+
+# enter HOST COMMAND...: runs a command on a host, in the current folder. The file HOST holds the id of a process there.
+ENTER = """#!/bin/sh
+read -r process <"${0%/*}/$1" && shift && exec nsenter --target "$process" --net --uts --mount --root env --chdir="$PWD" "$@"
+"""
+# remote_shell HOST WORDS...: what mpirun expects of ssh.
+REMOTE_SHELL = """#!/bin/sh
+host=$1 && shift && exec "${0%/*}/enter" "$host" sh -c "$*"
+"""
+
+
+def missing(program):
+    """Returns why `program` cannot run on several hosts here, or an empty string if it can."""
+    try:
+        with Hosts(1, rate="1gbit") as hosts:
+            hosts.launcher(program)
+    except Error as error:
+        return str(error)
+    return ""
+
+
+def networks():
+    """Returns {pid: its network namespace} for all live processes."""
+    found = {}
+    for process in launch.processes():
+        with contextlib.suppress(OSError):  # it has just exited
+            found[process] = os.readlink(f"/proc/{process}/ns/net")
+    return found
+
+
+class Hosts:
+    """A context in which the hosts host1, host2, ... exist. Leaving it kills whatever still runs on them.
+
+    `rate` limits each direction of each host's link, in the units of tc: 500kbit, 1gbit. None leaves the links unlimited.
+    Entering raises Error if the hosts cannot be made.
+    """
+
+    def __init__(self, count, rate=None):
+        if not 1 <= count <= MAX_HOSTS:
+            raise Error(f"there can be 1 to {MAX_HOSTS} hosts, not {count}")
+        self.addresses = {f"host{number}": f"{SUBNET}.{number}" for number in range(1, count + 1)}
+        self.names = list(self.addresses)
+        self._first_rate = rate
+        self._keepers = {}  # {name: the process that keeps its namespaces alive}
+
+    def __enter__(self):
+        if os.geteuid() != 0:
+            raise Error("only root can make network namespaces")
+        for tool, package in (
+            ("unshare", "util-linux"),
+            ("nsenter", "util-linux"),
+            ("ip", "iproute2"),
+            ("tc", "iproute2"),
+        ):
+            if not shutil.which(tool, path=PATH):
+                raise Error(f"there is no {tool}: apt-get install {package}")
+        self._folder = Path(tempfile.mkdtemp(dir=launch.process_folder("/tmp")))
+        try:
+            self._write_files()
+            self._add_namespaces("switch")
+            self._run("switch", "ip link add switch up type bridge")
+            for name in self.names:
+                self._add_host(name)
+            if self._first_rate:
+                self.limit(self._first_rate)
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        for name, keeper in self._keepers.items():
+            launch.send_signal(signal.SIGKILL, self.processes(name))
+            keeper.communicate()
+        shutil.rmtree(self._folder)
+
+    def launcher(self, program, ranks_per_host=1, eager_limit=None):
+        """Returns a launch.Launcher that runs on host1 and fills the hosts in order. Raises Error unless `program` uses Open MPI.
+
+        Messages of up to `eager_limit` bytes cross TCP without a handshake. None keeps Open MPI's limit.
+        """
+        local = launch.find_launcher(program)
+        if local.kind != launch.OPENMPI:
+            raise Error(f"several hosts need Open MPI, but {program} is started by {local.kind or local.command[0]}")
+        settings = dict.fromkeys(launch.PLACES, "/dev/shm")
+        settings.update(OMPI_MCA_pml="ob1", OMPI_MCA_btl="self,vader,tcp", OMPI_MCA_btl_tcp_if_include="eth0")
+        for prefix, shell in (("OMPI_MCA", "rsh"), ("PRTE_MCA", "ssh")):  # Open MPI 4 and 5
+            settings[f"{prefix}_ras"] = "^slurm"
+            settings[f"{prefix}_plm"] = shell
+            settings[f"{prefix}_plm_{shell}_agent"] = self._folder / "remote_shell"
+            settings[f"{prefix}_plm_{shell}_no_tree_spawn"] = 1
+        if len(self.names) * ranks_per_host > launch.cores():  # each host believes that it has all cores to itself
+            settings["OMPI_MCA_mpi_yield_when_idle"] = 1
+        if eager_limit:
+            for limit in ("eager_limit", "rndv_eager_limit", "max_send_size"):
+                settings[f"OMPI_MCA_btl_tcp_{limit}"] = eager_limit
+        variables = [f"{name}={value}" for name, value in settings.items()]
+        slots = ",".join(f"{name}:{ranks_per_host}" for name in self.names)
+        mpirun = [*local.command, "--host", slots, "--map-by", "slot", "--bind-to", "none"]
+        return launch.Launcher(self.command("host1", "env", *variables, *mpirun), local.kind)
+
+    def command(self, name, *words):
+        """Returns the command line that runs `words` on a host."""
+        return [str(self._folder / "enter"), name, *words]
+
+    def processes(self, name):
+        """Returns the ids of the processes on a host."""
+        network_of = networks()
+        own = network_of.get(self._keepers[name].pid)
+        return [process for process, network in network_of.items() if network == own]
+
+    def limit(self, rate):
+        """Sets the rate of all links, also during a run."""
+        bucket = f"root tbf rate {shlex.quote(rate)} {QUEUE}"
+        for name in self.names:
+            self._run(name, f"tc qdisc replace dev eth0 {bucket}")
+            self._run("switch", f"tc qdisc replace dev {name} {bucket}")
+
+    def cut_off(self, name):
+        """Takes a host off the switch. Its processes go on, and nobody is told: packets just vanish."""
+        self._run("switch", f"ip link set {name} nomaster")
+
+    def _write_files(self):
+        for name, script in (("enter", ENTER), ("remote_shell", REMOTE_SHELL)):
+            (self._folder / name).write_text(script)
+            (self._folder / name).chmod(0o755)
+        lines = [f"{address} {name}\n" for name, address in self.addresses.items()]
+        (self._folder / "hosts").write_text("127.0.0.1 localhost\n" + "".join(lines))
+
+    def _add_namespaces(self, name):
+        """Starts a process in new namespaces. It exits when its input closes, which happens at the latest when this process dies."""
+        keeper = subprocess.Popen(
+            ["unshare", "--net", "--uts", "--mount", "sh", "-c", "echo ready; read -r _"],
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+        answer = keeper.stdout.readline().strip()
+        if answer != "ready":
+            keeper.communicate()
+            raise Error(f"namespaces are forbidden here: {answer}")
+        self._keepers[name] = keeper
+        (self._folder / name).write_text(f"{keeper.pid}\n")
+
+    def _add_host(self, name):
+        self._add_namespaces(name)
+        self._run(
+            "switch", f"ip link add {name} up master switch type veth peer name eth0 netns {self._keepers[name].pid}"
+        )
+        self._run(
+            name,
+            f"hostname {name}",
+            f"mount --bind {self._folder}/hosts /etc/hosts",
+            "mount -t tmpfs none /dev/shm",
+            f"ip address add {self.addresses[name]}/24 dev eth0",
+            f"ip link set eth0 up gso_max_size {LARGEST_PACKET}",
+            "ip link set lo up",
+        )
+
+    def _run(self, name, *lines):
+        """Runs shell commands on a host or on the switch. Raises Error at the first that fails."""
+        for line in lines:
+            done = subprocess.run(
+                self.command(name, "sh", "-c", line), env={"PATH": PATH}, text=True, capture_output=True
+            )
+            if done.returncode != 0:
+                reason = done.stderr.partition("\n")[0]
+                raise Error(f"`{line}` failed on {name}: {reason}")
+
+
+def main(arguments):
+    parser = argparse.ArgumentParser(
+        prog="hosts.py", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--hosts", type=int, required=True, metavar="N")
+    parser.add_argument("--ranks-per-host", type=int, default=1, metavar="N", help="default: 1")
+    parser.add_argument("--rate", help="of each link in each direction, as 500kbit or 1gbit; default: no limit")
+    parser.add_argument(
+        "--eager-limit", type=int, metavar="BYTES", help="the longest message that TCP carries without a handshake"
+    )
+    parser.add_argument("program", nargs="+", help="an MPI program and its options, after --")
+    options = parser.parse_args(arguments)
+    if options.ranks_per_host < 1:
+        parser.error(f"--ranks-per-host must be positive, not {options.ranks_per_host}")
+    launch.catch_signals()  # exits through run(), which ends the ranks
+    try:
+        with Hosts(options.hosts, options.rate) as hosts:
+            launcher = hosts.launcher(options.program[0], options.ranks_per_host, options.eager_limit)
+            return launch.run(launcher.start(options.program, options.hosts * options.ranks_per_host))
+    except Error as error:
+        sys.exit(f"hosts.py: {error}")
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,1 @@
+"""Runs cases, here or through Slurm."""

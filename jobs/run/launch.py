@@ -1,0 +1,482 @@
+"""Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes."""
+
+import atexit
+import contextlib
+import fcntl
+import functools
+import math
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import uuid
+from pathlib import Path
+
+from skewbench import Error
+
+OPENMPI, MPICH = "Open MPI", "MPICH"
+
+# Patterns for the output of ldd. MPICH and its derivatives share the name libmpi.so.12.
+_LIBRARIES = ((OPENMPI, r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)"), (MPICH, r"libmpich|libmpi\.so\.12"))
+_BANNERS = ((OPENMPI, r"Open MPI|OpenRTE|Open RTE"), (MPICH, r"HYDRA|MPICH|Intel\(R\) MPI"))
+_LAUNCHERS = {
+    OPENMPI: ("mpirun.openmpi", "mpirun", "mpiexec"),
+    MPICH: ("mpirun.mpich", "mpiexec.hydra", "mpirun", "mpiexec"),
+    None: ("mpirun", "mpiexec"),
+}
+
+
+def cores():
+    """Counts the physical cores available to this process, given its affinity, its CPU quota and its Slurm allocation.
+
+    bench/harness/environment.cc counts the same way for results; launch_test.py compares the two.
+    """
+    allocated = [
+        int(count) for count in re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))
+    ]  # "72(x2),36"
+    return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), max(allocated, default=math.inf))))
+
+
+_COUNT_GPUS = """import ctypes
+driver, count = ctypes.CDLL("libcuda.so.1"), ctypes.c_int()
+driver.cuInit(0) or driver.cuDeviceGetCount(ctypes.byref(count))
+print("GPUs:", count.value)"""
+
+
+def gpus():
+    """Counts the GPUs that a rank will see. Asks the driver, which unlike nvidia-smi applies CUDA_VISIBLE_DEVICES.
+
+    A subprocess does this, because CUDA would keep its threads and device files for the life of this one.
+    """
+    found = re.search(r"^GPUs: (\d+)$", _output(sys.executable, "-IS", "-c", _COUNT_GPUS), re.M)
+    return int(found[1]) if found else 0
+
+
+def default_ranks(on_device, threads=1):
+    """One rank per GPU, or on the host per `threads` cores. At least one, which then reports a missing GPU."""
+    return max(1, gpus() if on_device else cores() // threads)
+
+
+def _physical_cores(cpus):
+    """The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI."""
+    if levels := [int(count) for count in re.findall(r":([1-9]\d*)", os.environ.get("HWLOC_SYNTHETIC", ""))]:
+        return len({cpu // levels[-1] for cpu in cpus if cpu < math.prod(levels)})
+    try:
+        return len(
+            {Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list").read_text() for cpu in cpus}
+        )
+    except OSError:
+        return len(cpus)
+
+
+def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
+    """Returns the CPU quota of this process's strictest control group (v1 or v2), or infinity."""
+    quotas = [math.inf]
+    for line in os.fsdecode(Path(groups).read_bytes()).splitlines() if os.path.exists(groups) else []:
+        controllers, place = line.split(":", 2)[1:]
+        if controllers and "cpu" not in controllers.split(","):
+            continue
+        group = Path(mounted) / controllers / place.lstrip("/")
+        for folder in (group, *group.parents):  # in a container, `place` may be a host path that is only partly mounted
+            for names in (["cpu.max"], ["cpu.cfs_quota_us", "cpu.cfs_period_us"]):
+                with contextlib.suppress(OSError, ValueError):  # no such file, or "max"
+                    quota, period = map(int, " ".join((folder / name).read_text() for name in names).split())
+                    quotas += [quota / period] if quota > 0 else []
+    return min(quotas)
+
+
+def _owns_cpuset():
+    """Checks that this process may use its whole cpuset. Open MPI binds from the cpuset's first core, ignoring taskset and quotas."""
+    own = os.sched_getaffinity(0)
+    try:
+        os.sched_setaffinity(0, range(os.sysconf("SC_NPROCESSORS_CONF")))  # the kernel cuts this down to the cpuset
+        cpuset = os.sched_getaffinity(0)
+        os.sched_setaffinity(0, own)
+    except OSError:  # a sandbox that forbids binding
+        return False
+    return (
+        own == cpuset and cores() == _physical_cores(own) and not {"HWLOC_SYNTHETIC", "HWLOC_XMLFILE"} & set(os.environ)
+    )
+
+
+@functools.lru_cache(maxsize=None)
+def _output(*command):
+    try:
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20)
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    return os.fsdecode(done.stdout)
+
+
+def _which(patterns, text):
+    return next((name for name, pattern in patterns if re.search(pattern, text)), None)
+
+
+def mpi_library(program):
+    """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
+    return _which(_LIBRARIES, _output("ldd", str(program)))
+
+
+def _site_forbids_oversubscription():
+    """Checks Open MPI's settings. If they forbid oversubscription, --oversubscribe is an error even when the ranks fit."""
+    settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
+    for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
+        with contextlib.suppress(OSError):
+            settings += Path(os.path.expanduser(path)).read_text(errors="replace").splitlines()
+    return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
+
+
+class Launcher:
+    """An MPI launcher command and its kind, OPENMPI or MPICH."""
+
+    def __init__(self, command, kind):
+        self.command, self.kind = command, kind
+
+    def start(self, program, ranks, bind=True, threads=1):
+        """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
+
+        bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
+        """
+        line = [*self.command, "-np", str(ranks)]
+        if self.kind == OPENMPI:
+            stated = " ".join(
+                [*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]
+            ).lower()  # keep the user's choices
+            fits = ranks * threads <= cores()
+            if "oversubscribe" not in " ".join(self.command[1:]).lower() and not _site_forbids_oversubscription():
+                line += ["--oversubscribe"]  # ignore slots: a Slurm task with many cores counts as one
+            if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
+                binds = bind and fits and _owns_cpuset()
+                line += ["--map-by", f"slot:PE={threads}"] if binds and threads > 1 else []
+                line += ["--bind-to", "core" if binds else "none"]
+            if not fits and _is_one_host() and "yield_when_idle" not in stated:
+                line += [
+                    "--mca",
+                    "mpi_yield_when_idle",
+                    "1",
+                ]  # Open MPI sees neither taskset nor a quota, and would spin
+        return line + [str(part) for part in program]
+
+
+def _candidates(program):
+    """Launchers to try for `program`. Those installed with its MPI library come first: PATH may begin with another MPI, as in conda."""
+    names = _LAUNCHERS[mpi_library(program)]
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", _output("ldd", str(program)))
+    prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
+    paths = [prefix / "bin" / name for prefix in prefixes for name in names]
+    return [*(path.name if shutil.which(path.name) == str(path) else str(path) for path in paths), *names]
+
+
+def find_launcher(program):
+    """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
+
+    Raises Error if there is none, or if MPIRUN belongs to another MPI library, which would start independent singletons.
+    """
+    library = mpi_library(program)
+    wanted = os.environ.get("MPIRUN")
+    for command in [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]:
+        if not command or not shutil.which(command[0]):
+            continue
+        kind = _which(_BANNERS, _output(command[0], "--version"))
+        if library and kind and kind != library:
+            if wanted:
+                raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
+            continue
+        return Launcher(command, kind or library)
+    if wanted:
+        raise Error(f"MPIRUN={wanted} is not a command")
+    raise Error(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
+
+
+# The guard reads folder names until its owner is gone. It then ends all processes with the owner's token and removes the folders.
+_GUARD = """exec 3<&0; (
+while IFS= read -r folder <&3; do set -- "$@" "$folder"; done
+for signal in TERM CONT 0 0 0 0 0 0 KILL KILL; do
+  left=$(grep -lszxF "SKEWBENCH_OWNER=$0" /proc/[0-9]*/environ | cut -d/ -f3)
+  [ -n "$left" ] || break
+  kill -$signal $left
+  sleep 0.2
+done
+rm -rf "$@") &"""
+
+
+@functools.lru_cache(maxsize=None)
+def _guard():
+    """Starts the shell that cleans up after this process, even after SIGKILL. Returns its token and the pipe to it."""
+    token, (reader, writer) = uuid.uuid4().hex, os.pipe()
+    subprocess.run(
+        ["sh", "-c", _GUARD, token],
+        check=True,
+        start_new_session=True,
+        cwd="/",
+        stdin=reader,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        env={"PATH": f"{os.defpath}:{os.environ.get('PATH', '')}"},
+    )
+    os.close(reader)
+    return token, writer
+
+
+def temporary_base(*preferred):
+    """The first folder of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises Error if all are full.
+
+    Open MPI maps up to 16 MiB per rank there and hangs when they do not fit. Its sockets need a short path without spaces or commas.
+    """
+    bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
+    free = {
+        base: min(shutil.disk_usage(base).free, 1 << 30)
+        for base in bases
+        if re.fullmatch(r"/[\w./-]{1,40}", base, re.ASCII) and os.access(f"{base}/.", os.W_OK)
+    }
+    if max(free.values(), default=0) < 32 << 20:
+        raise Error(
+            f"none of {', '.join(bases)} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks"
+        )
+    return max(free, key=free.get)
+
+
+def _lock_name():
+    """The file in a process folder that its owner keeps locked. It names this boot, since other hosts may not see the lock."""
+    return ".owner-" + Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+
+
+def _lock(folder):
+    """Marks a process folder as in use until this process ends. The file gets its name only once it is locked."""
+    descriptor, path = tempfile.mkstemp(dir=folder)
+    with contextlib.suppress(OSError):  # a file system without locks
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        os.rename(path, Path(folder, _lock_name()))
+
+
+def _remove_abandoned_folders(base):
+    """Removes this user's process folders whose owner has ended."""
+    for folder in Path(base).glob("skewbench-*"):
+        with contextlib.suppress(OSError):  # it is in use, or no process folder
+            if folder.lstat().st_uid == os.geteuid():
+                with open(folder / _lock_name(), "r+b") as lock:
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    shutil.rmtree(folder)
+
+
+@functools.lru_cache(maxsize=None)
+def process_folder(*preferred):
+    """A folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed.
+
+    If the guard is killed too, as at the end of a container or a batch job, the next process that makes a folder there removes it.
+    """
+    _, guard = _guard()
+    base = temporary_base(*preferred)
+    _remove_abandoned_folders(base)
+    folder = tempfile.mkdtemp(prefix="skewbench-", dir=base)
+    _lock(folder)
+    os.write(guard, f"{folder}\n".encode())
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return folder
+
+
+def _is_one_host():
+    """Returns False if a scheduler or a host list could place ranks on other hosts."""
+    if "SLURM_JOB_ID" in os.environ:
+        host = os.uname().nodename
+        return os.environ.get("SLURM_NODELIST", "") in (host, host.partition(".")[0], os.environ.get("SLURMD_NODENAME"))
+    named = re.compile(r"(PBS_NODEFILE|LSB_JOBID|PE_HOSTFILE)$|(OMPI|PRTE)_MCA_\w*host")
+    return not any(map(named.match, os.environ)) and len(shlex.split(os.environ.get("MPIRUN", ""))) <= 1
+
+
+# Folders for the session files and shared memory of Open MPI 4 and 5. A killed launcher leaves these files behind.
+PLACES = (
+    "OMPI_MCA_orte_tmpdir_base",
+    "OMPI_MCA_btl_vader_backing_directory",
+    "PRTE_MCA_prte_tmpdir_base",
+    "OMPI_MCA_btl_sm_backing_directory",
+)
+
+
+def environment(on_device=False):
+    """Returns an MPI environment that keeps the user's and the cluster's settings. Processes started with it never outlive this one."""
+    values = {}
+    if _is_one_host():
+        if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
+            values["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
+        values["OMPI_MCA_btl"] = (
+            "^tcp,ofi,openib,uct"  # shared memory suffices; probing networks takes a second, and Open MPI 5 warns
+        )
+        values["OMPI_MCA_btl_vader_single_copy_mechanism"] = (
+            "none"  # many containers forbid it, causing a warning per message
+        )
+        if (
+            "SLURM_JOB_ID" in os.environ
+        ):  # else mpirun may ask for a job step, and wait forever for the cores that this step holds
+            values.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
+        if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
+            values["OMPI_MCA_plm"] = "isolated"
+        if not all(name in os.environ for name in PLACES):
+            values.update(dict.fromkeys(PLACES, process_folder("/dev/shm")))
+    elif (base := temporary_base("/dev/shm", "/tmp")) != "/dev/shm":  # other hosts lack this process's folder
+        values.update({name: base for name in PLACES if "backing" in name})
+    if os.geteuid() == 0:
+        values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
+    values.update(os.environ, SKEWBENCH_OWNER=_guard()[0])
+    values.pop(
+        "SLURM_STEP_NUM_TASKS", None
+    )  # in the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four
+    return values
+
+
+def processes():
+    """Returns {pid: (name, parent, session)} for all live processes."""
+    found = {}
+    for entry in Path("/proc").iterdir():
+        if entry.name.isdigit():
+            try:
+                name, _, rest = (entry / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
+            except OSError:
+                continue  # it has just exited
+            state, parent, _, session = rest.split()[:4]
+            if state != "Z":
+                found[int(entry.name)] = name, int(parent), int(session)
+    return found
+
+
+_sessions = {}  # {leader: its session and those its launcher opened}; cached because orphans cannot be traced to their parent
+
+
+def session_members(leader):
+    """Returns the processes in the session of `leader`. Open MPI gives each rank a process group and MPICH 4.2 a session; both are
+    included. Sessions opened by other programs, such as _guard(), are meant to survive and are excluded."""
+    table, known = processes(), _sessions.setdefault(leader, {leader})
+    launchers = {process for process, (name, *_) in table.items() if name.startswith(("mpi", "hydra"))}
+    while (
+        more := {session for _, parent, session in table.values() if parent in launchers and table[parent][2] in known}
+        - known
+    ):
+        known |= more
+    return [process for process, (*_, session) in table.items() if session in known]
+
+
+def catch_signals(handler=lambda number, _: sys.exit(128 + number)):
+    """Installs `handler` for the signals that ask a job to stop. SIGHUP stays ignored under nohup."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, handler)
+
+
+def request_checkpoint(process, patience=10.0):
+    """Sends SIGUSR1 to a rank of `train` under the launcher `process` as soon as one is ready for it: earlier it would be fatal.
+
+    After `patience` seconds the ranks are taken to be on other hosts, and the launcher forwards the signal.
+    """
+    deadline = time.monotonic() + patience
+    while process.poll() is None and time.monotonic() < deadline:
+        for member in sorted(session_members(process.pid)):
+            with contextlib.suppress(OSError):
+                status = Path(f"/proc/{member}/status").read_bytes()
+                masks = re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)
+                if status.startswith(b"Name:\ttrain\n") and any(
+                    int(mask, 16) >> (signal.SIGUSR1 - 1) & 1 for mask in masks
+                ):
+                    os.kill(member, signal.SIGUSR1)
+                    return
+        time.sleep(0.05)
+    process.send_signal(signal.SIGUSR1)
+
+
+def send_signal(number, targets):
+    """Sends a signal to those of the processes that still exist."""
+    for target in targets:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(target, number)
+
+
+def suspend(process):
+    """Suspends `process`, its descendants and this process until SIGCONT. Ctrl-Z does not reach other sessions."""
+    members = session_members(process.pid)
+    send_signal(signal.SIGSTOP, [*members, os.getpid()])
+    send_signal(signal.SIGCONT, members)
+
+
+_TIMEOUT_REPORT = re.compile(
+    r"(\w+): (a )?rank .*: timed out$"
+)  # of comm/exchange/watchdog.cc; jobs/run/slurm_job.sh looks for it too
+_SECONDS_TO_EXIT = 10
+
+
+def watch(process, lines):
+    """Yields `lines`, the error output of the launcher `process`. Kills the launcher if it outlasts a rank's timeout by 10 s.
+
+    Open MPI's launcher waits for all hosts to confirm the end of a run, even for one that is cut off.
+    """
+    killed = threading.Event()
+
+    def kill():
+        if process.poll() is None:
+            killed.set()
+            send_signal(signal.SIGKILL, session_members(process.pid))
+
+    timer = threading.Timer(_SECONDS_TO_EXIT, kill)
+    timer.daemon = True
+    program = None  # that timed out
+    for line in lines:
+        report = _TIMEOUT_REPORT.match(line)
+        if report and not program:
+            program = report[1]
+            timer.start()
+        yield line
+    if killed.is_set():
+        yield f"{program}: the launcher was still waiting {_SECONDS_TO_EXIT} s after the timeout; a host may be cut off\n"
+
+
+def run(command, quiet=False, on_device=False):
+    """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
+    sys.stdout.flush()
+    process = subprocess.Popen(
+        [str(part) for part in command],
+        env=environment(on_device),
+        stdin=subprocess.DEVNULL,
+        text=True,
+        errors="replace",
+        stdout=subprocess.DEVNULL if quiet else None,
+        stderr=subprocess.PIPE,
+        start_new_session=True,
+    )
+    forwarder = threading.Thread(target=sys.stderr.writelines, args=[watch(process, process.stderr)], daemon=True)
+    forwarder.start()
+    try:
+        code = process.wait()
+    finally:
+        end(process)
+        forwarder.join(5)
+    return code if code >= 0 else 128 - code
+
+
+def termination_target(leader):
+    """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`. A terminated Open MPI 5 launcher
+    gives its ranks 0.3 s and drops their output. If a rank exits first, versions 4 and 5 forward the output of the others."""
+    for process, (_, parent, _) in processes().items():
+        with contextlib.suppress(OSError):
+            if parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{process}/environ").read_bytes():
+                return process
+    return leader
+
+
+def end(process, grace=5.0):
+    """Stops a process started with start_new_session=True, and its descendants: SIGTERM, then SIGKILL after `grace` seconds."""
+    for number, wait in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
+        targets = (
+            [termination_target(process.pid)]
+            if number == signal.SIGTERM and process.poll() is None
+            else session_members(process.pid)
+        )
+        send_signal(number, targets)
+        deadline = time.monotonic() + wait
+        while time.monotonic() < deadline:
+            if process.poll() is not None and not session_members(process.pid):
+                return
+            time.sleep(0.05)

@@ -1,0 +1,287 @@
+"""Injects a fault into a run, repeats the command, and checks that the result is bit-identical to that of an undisturbed run.
+`make test-full` records the outcomes in results/summaries/faults.md."""
+
+import contextlib
+import os
+import random
+import re
+import resource
+import shutil
+import signal
+import struct
+import time
+import unittest
+from pathlib import Path
+
+from skewbench.analysis.runs.results_file import read_run
+from skewbench.analysis.tests.fixture import ROOT, wait_for
+from skewbench.jobs.run import launch
+from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
+
+IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
+CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
+OFTEN = {**CASE, "checkpoint-every": "0.0002"}
+ON_REQUEST = {**CASE, "checkpoint-every": "0"}
+IGNORING_XFSZ = (
+    "sh",
+    "-c",
+    'trap \'\' XFSZ; exec "$0"  "$@"',
+    str(TRAIN),
+)  # writes past the file size limit fail instead of killing it
+KILLS = 200 if IS_FULL else 10
+started_tests = set()
+outcomes = []  # (fault, the run's response, the effect of repeating the command)
+
+
+def tearDownModule():
+    table = "".join(
+        f"| {' | '.join(row)} |\n"
+        for row in [("Fault", "Response", "Repeating the command"), ("---",) * 3, *sorted(outcomes)]
+    )
+    if IS_FULL and started_tests == set(unittest.defaultTestLoader.getTestCaseNames(Restart)):
+        (ROOT / "results/summaries/faults.md").write_text(
+            "# Fault tolerance\n\nWritten by `make test-full ONLY=train_restart_test`. Each fault hits a run of 7 workers on 2 ranks.\n"
+            "The command is then repeated on one rank. Every result is bit-identical to that of an undisturbed\n"
+            "run, and no stray files remain.\n\n" + table
+        )
+
+
+class Restart(RunTest):
+    def setUp(self):
+        started_tests.add(self._testMethodName)
+        self.want, _ = contents(self.result(1, *CASE.items()))
+        self.out = self.folder / self._testMethodName / "run.h5"
+        self.out.parent.mkdir()
+
+    def begin(self, options, lines=20, start="epoch", train=(str(TRAIN),), **how):
+        """Starts a run and waits until it has printed `lines` lines that begin with `start`, or has exited."""
+        process = self.start(options, 2, self.out, train, **how)
+        while lines > 0 and (line := process.stdout.readline()):
+            lines -= line.startswith(start)
+        return process
+
+    def ended(self, process, code):
+        """Waits for the process, checks its exit code and returns its remaining output."""
+        output, _ = process.communicate(timeout=SECONDS)
+        self.assertEqual(process.returncode, code, output)
+        return output
+
+    def ranks(self, process):
+        return [
+            member
+            for member in launch.session_members(process.pid)
+            if Path(f"/proc/{member}/comm").read_text() == "train\n"
+        ]
+
+    def kill(self, process, victim):
+        """Sends SIGKILL to a rank, the launcher or the whole job, and checks that all processes exit."""
+        for number in {
+            "rank": self.ranks(process)[:1],
+            "launcher": [process.pid],
+            "job": launch.session_members(process.pid),
+        }[victim]:
+            with contextlib.suppress(ProcessLookupError):  # it exited after an earlier kill
+                os.kill(number, signal.SIGKILL)
+        process.communicate(timeout=SECONDS)
+        wait_for(lambda: not launch.session_members(process.pid))
+
+    def count_rows(self):
+        """Checks the rows that a stopped run has left and returns their number."""
+        run = read_run(self.out.with_suffix(".running.txt"))
+        self.assertEqual((run.state, run.verdict, run.ended), ("interrupted", "NOT_VERIFIED", ""))
+        self.assert_same_bits(
+            run.rows | {"full": run.rows["full"].astype("uint8")}, rows_of(self.want, run.evaluations)
+        )
+        return run.evaluations
+
+    def restart(self, fault, message, options=ON_REQUEST, left=()):
+        """Repeats the command on one rank and returns its output. Checks the result, and that only the files `left` remain with it."""
+        output = self.run_train(options, 1, self.out)
+        arrays, texts = contents(self.out)
+        self.assertEqual((texts["status"], texts["verdict"]), ("complete", "PASSED"))
+        self.assert_same_bits(arrays, self.want)
+        self.assertEqual(sorted(path.name for path in self.out.parent.iterdir()), sorted(["run.h5", *left]))
+        place = re.search(r"^resuming after step [1-9]\d*", output, re.MULTILINE)
+        self.assertEqual(place is None, bool(left), output)
+        message = message.replace(f"{self.out.parent}/", "").replace(str(self.out.parent), "FOLDER")
+        outcomes.append(
+            (
+                fault,
+                re.sub(r"(step|within) [\d.]+", r"\1 N", message),
+                "resumes after step N" if place else "starts again",
+            )
+        )
+        return output
+
+    def stop(self, options=ON_REQUEST, **how):
+        """Requests a stop after 20 evaluations and returns the run's message."""
+        process = self.begin(options, **how)
+        process.send_signal(signal.SIGUSR1)
+        return re.search(r"^stopped on request after step \d+.*", self.ended(process, 42), re.MULTILINE)[0]
+
+    def checkpoints(self):
+        """Returns [(step, path)], sorted by step."""
+        return sorted(
+            (int(path.name.split("-")[1].split(".")[0]), path) for path in self.out.parent.glob("run.step-*.checkpoint")
+        )
+
+    def limit_files(self, process, size):
+        """Simulates a full disk by limiting the ranks' files to `size` bytes."""
+        for rank in self.ranks(process):
+            resource.prlimit(rank, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
+
+    def test_a_stop_request(self):
+        self.restart("SIGUSR1 to the launcher", f"exit code 42: {self.stop()}")
+
+    def test_a_kill_before_the_first_checkpoint(self):
+        self.kill(self.begin(ON_REQUEST), "job")
+        rows = self.count_rows()
+        self.assertGreaterEqual(rows, 20)
+        self.restart(
+            "SIGKILL to the job before the first checkpoint",
+            "the rows are kept in run.interrupted-1.txt",
+            left=["run.interrupted-1.txt"],
+        )
+
+    def test_random_kills(self):
+        moments, seed, rows, ended = random.Random(), random.randrange(10**6), 0, 0
+        moments.seed(seed)
+        kill_counts = dict.fromkeys(("rank", "launcher", "job"), 0)
+        self.stop()
+        for _ in range(KILLS):
+            lines, victim = moments.randrange(30), moments.choice(list(kill_counts))
+            process = self.begin(OFTEN, lines)
+            time.sleep(moments.random() * (0.02 if lines else 0.5))
+            self.kill(process, victim)
+            kill_counts[victim] += 1
+            if self.out.exists():
+                self.assert_same_bits(contents(self.out)[0], self.want)
+                ended += 1
+                shutil.rmtree(self.out.parent)
+                self.out.parent.mkdir()
+                self.stop()
+                rows = 0
+            before, rows = rows, self.count_rows()
+            self.assertGreaterEqual(rows, before, f"evaluations were lost; seed {seed}")
+        self.restart(
+            f"{KILLS} x SIGKILL at random moments: {', '.join(f'{count} to a {victim}' for victim, count in kill_counts.items())}",
+            f"no evaluation lost or unreadable; {ended} runs finished in between, all correct",
+        )
+
+    def test_a_full_disk_while_writing_a_result(self):
+        self.stop()
+        process = self.begin(ON_REQUEST, train=IGNORING_XFSZ)
+        self.limit_files(process, self.out.with_suffix(".running.txt").stat().st_size)
+        message = re.search(r"^train: .*run\.running\.txt: .*", self.ended(process, 1), re.MULTILINE)[0]
+        self.count_rows()
+        self.restart("The disk fills up while writing a result", message)
+
+    def test_a_full_disk_while_writing_a_checkpoint(self):
+        rare = {"epochs": "500", "eval-every": "500"}
+        self.want, _ = contents(self.result(1, *{**CASE, **rare}.items()))
+        self.stop({**ON_REQUEST, **rare}, lines=1)
+        process = self.begin({**OFTEN, **rare}, 1, "resuming", IGNORING_XFSZ)
+        self.limit_files(process, 100_000)  # enough for the result, but not for a checkpoint of 497 KB
+        while not (line := process.stdout.readline()).startswith("WARNING"):
+            self.assertTrue(line, "it ended without a warning")
+        self.assertRegex(line, "no checkpoint was written after step .*: File too large")
+        process.send_signal(signal.SIGUSR1)
+        message = re.search(
+            "^train: no checkpoint could be written after step .*", self.ended(process, 1), re.MULTILINE
+        )[0]
+        self.restart(
+            "The disk fills up while writing a checkpoint",
+            f"{line.strip()}; on request: {message}",
+            {**ON_REQUEST, **rare},
+        )
+
+    def test_a_folder_without_write_permission(self):
+        places = (*launch.PLACES, "TMPDIR")  # private to this user
+        user = {
+            "user": 65534,
+            "group": 65534,
+            "env": {name: value for name, value in os.environ.items() if name not in places},
+        }
+        # Root may write everywhere. Open MPI 5 starts nothing from a folder that the user cannot enter, such as a clone in /root.
+        user = user | {"cwd": self.folder} if os.geteuid() == 0 else {}
+        program = shutil.copy(TRAIN, self.folder)
+        self.folder.chmod(0o755)
+        os.chown(self.out.parent, user.get("user", -1), -1)
+        self.out.parent.chmod(0o555)
+        message = re.search(
+            r"^train: (.*)", self.ended(self.start(OFTEN, 2, self.out, (program,), **user), 1), re.MULTILINE
+        )[1]
+        self.assertIn(f"the folder {self.out.parent} is not writable (Permission denied)", message)
+        self.out.parent.chmod(0o755)
+        process = self.begin(OFTEN, train=(program,), **user)
+        self.out.parent.chmod(0o555)
+        later = re.search(r"^train: (.*)", self.ended(process, 1), re.MULTILINE)[1]
+        self.out.parent.chmod(0o755)
+        self.assertEqual(self.count_rows(), len(self.want["epoch"]))
+        self.restart("The results folder cannot be written", f"at the start: {message}; during a run: {later}")
+
+    def test_damaged_checkpoints(self):
+        for damage in ("truncated", "corrupted in one bit"):
+            self.stop()
+            self.stop()
+            (step, _), (_, newer) = self.checkpoints()
+            content = bytearray(newer.read_bytes())
+            if damage == "truncated":
+                del content[len(content) // 2 :]
+            else:
+                content[len(content) // 2] ^= 1
+            newer.write_bytes(content)
+            output = self.restart(f"A checkpoint is {damage}", "the previous one is used")
+            self.assertRegex(
+                output, rf"(?m)^WARNING: {re.escape(str(newer))} is damaged \(its checksum is .*\) and was skipped$"
+            )
+            self.assertIn(f"resuming after step {step} ", output)
+            self.out.unlink()
+
+    def test_a_checkpoint_of_another_case(self):
+        self.stop({**ON_REQUEST, "lr": "0.2"})
+        ((step, path),) = self.checkpoints()
+        message = self.ended(self.start(ON_REQUEST, 2, self.out), 1)
+        self.assertRegex(
+            message,
+            rf"(?m)^train: {re.escape(str(path))} belongs to case \S*lr=0\.2\S*, not \S*lr=0\.1\S*; move it away$",
+        )
+        path.unlink()
+        self.restart("A checkpoint of another case", "the run fails and names the file", left=["run.interrupted-1.txt"])
+
+    def test_two_jobs_with_the_same_case(self):
+        self.stop()
+        jobs = [self.start(ON_REQUEST, 2, self.out) for _ in range(2)]
+        message = {job.communicate(timeout=SECONDS)[0]: job.returncode for job in jobs}
+        self.assertEqual(sorted(message.values()), [0, 1], message)
+        loser = min(message, key=lambda text: -message[text])
+        self.assertRegex(
+            loser,
+            r"(?m)^train: \S* (is being written by process \d+ on this host|exists already|was deleted or replaced)",
+        )
+        self.assert_same_bits(contents(self.out)[0], self.want)
+        self.assertEqual([path.name for path in self.out.parent.iterdir()], ["run.h5"])
+        outcomes.append(
+            ("Two jobs with the same case", "one resumes; the other reports that the result is locked", "not needed")
+        )
+
+    def test_data_that_changed(self):
+        images = self.folder / "images"
+        images.mkdir()
+        for split, count in (("train", 84), ("t10k", 40)):
+            header = struct.pack(">4i", 0x803, count, 28, 28)
+            (images / f"{split}-images-idx3-ubyte").write_bytes(header + random.randbytes(count * 28 * 28))
+            (images / f"{split}-labels-idx1-ubyte").write_bytes(
+                struct.pack(">2i", 0x801, count) + bytes(i % 10 for i in range(count))
+            )
+        options = {**ON_REQUEST, "dataset": "fashion_mnist", "data": str(images), "epochs": "25"}
+        self.want, _ = contents(self.result(1, *options.items()))
+        self.stop(options)
+        changed = images / "train-images-idx3-ubyte"
+        content = changed.read_bytes()
+        changed.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+        message = re.search(r"^train: (.*)", self.ended(self.start(options, 2, self.out), 1), re.MULTILINE)[1]
+        self.assertIn("the data have changed since", message)
+        self.assertIn("--if-changed resume to use it anyway", message)
+        changed.write_bytes(content)
+        self.restart("The data change between two starts", message, options)

@@ -1,0 +1,1 @@
+"""Tools that fetch and prepare datasets and rebuild published splits."""
