@@ -4,108 +4,12 @@ import gzip
 import os
 import platform
 import re
-import shlex
-import struct
 import subprocess
 from unittest import mock
 
-from skewbench.analysis.tests.fixture import BUILD, ROOT, FolderTest
 from skewbench.jobs.run import launch
-
-TRAIN = BUILD / "bin/train"
-SECONDS = 20  # time limit for rejecting a run
-
-# Small enough to train in a moment.
-SMALL = {
-    "dataset": "synthetic:8x8x1,4,64,16",
-    "model": "mlp",
-    "norm": "none",
-    "workers": "4",
-    "batch": "8",
-    "eval-samples": "8",
-    "epochs": "1",
-}
-
-
-def small(**changes):
-    return [word for name, value in {**SMALL, **changes}.items() for word in (f"--{name}", value)]
-
-
-def idx(dims, payload, magic=None):
-    return struct.pack(f">I{len(dims)}I", magic if magic is not None else 0x800 + len(dims), *dims) + payload
-
-
-def write_images(folder, images=60000, **changes):
-    """Writes black images in the layout of Debian's Fashion-MNIST package. `changes` replaces the bytes of single files."""
-    names = {}
-    for split, count in (("train", images), ("t10k", 10000)):
-        names[f"{split}_images"] = (f"{split}-images-idx3-ubyte.gz", lambda n=count: idx([n, 28, 28], bytes(n * 784)))
-        names[f"{split}_labels"] = (
-            f"{split}-labels-idx1-ubyte.gz",
-            lambda n=count: idx([n], bytes(i % 10 for i in range(n))),
-        )
-    for key, (name, content) in names.items():
-        data = changes[key] if key in changes else gzip.compress(content(), 1)
-        if data is not None:
-            (folder / name).write_bytes(data)
-
-
-class TrainTest(FolderTest):
-    program, seconds = TRAIN, SECONDS
-
-    @classmethod
-    def setUpClass(cls):
-        if not TRAIN.exists():
-            raise AssertionError(f"{TRAIN} is not built")
-        cls.launcher = launch.find_launcher(TRAIN)
-
-    def setUp(self):
-        super().setUp()
-        self.out = self.folder / "out"
-        self.out.mkdir()
-
-    def run_train(self, *options, ranks=None, environment=()):
-        """Returns the exit code, stdout and stderr. With `ranks`, the first item lists every rank's exit code."""
-        program = [str(self.program), *options]
-        if ranks:
-            codes = self.folder / "codes"
-            codes.unlink(missing_ok=True)
-            script = f"{shlex.join(program)}; echo $? >>{shlex.quote(str(codes))}"
-            program = self.launcher.start(["bash", "-c", script], ranks, bind=False)
-        process = subprocess.Popen(
-            program,
-            cwd=ROOT,
-            env={**launch.environment(), **dict(environment)},
-            text=True,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            start_new_session=True,
-        )
-        try:
-            output, errors = process.communicate(timeout=self.seconds)
-        except subprocess.TimeoutExpired:
-            launch.end(process, 1)
-            self.fail(f"hangs: {shlex.join(program)}")
-        code = [int(text) for text in codes.read_text().split()] if ranks else process.returncode
-        return code, output, errors
-
-    def assert_refused(self, sentence, *options, ranks=None, environment=(), out="x.h5"):
-        """Expects exactly one error line, which matches the regular expression `sentence`."""
-        line = [*options, "--out", str(self.out / out)] if out else list(options)
-        before = {path: path.read_bytes() for path in self.out.iterdir()}
-        code, output, errors = self.run_train(*line, ranks=ranks, environment=environment)
-        with self.subTest(options=options):
-            if ranks:
-                self.assertEqual(len(code), ranks, errors)
-                self.assertNotIn(0, code, errors)
-            else:
-                self.assertEqual(code, 1, output + errors)
-            own = [line for line in errors.splitlines() if line.startswith("train: ")]  # libraries may print lines too
-            self.assertEqual(len(own), 1, errors)
-            self.assertNotIn("MPI_ABORT", errors)
-            self.assertRegex(own[0], sentence)
-            self.assertEqual({path: path.read_bytes() for path in self.out.iterdir()}, before)
+from skewbench.jobs.tests.train.helpers import COMMAND, SECONDS, TRAIN, TrainTest, idx, small, write_images
+from skewbench.paths import ROOT
 
 
 class NamesAndSizes(TrainTest):
@@ -322,9 +226,7 @@ class Launches(TrainTest):
 
     def test_jobs_train_oversubscribes_and_ends_with_the_drivers_output(self):
         script = [
-            ROOT / "jobs/train",
-            "--build",
-            TRAIN.parent.parent,
+            *COMMAND,
             "--ranks",
             "3",
             *small(),

@@ -5,8 +5,7 @@ import unittest
 import h5py
 
 from skewbench.jobs.gpu import cuda_build
-from skewbench.jobs.tests.train.train_cli_test import TRAIN, TrainTest
-from skewbench.jobs.tests.train.train_run_test import words
+from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, words
 
 BUILD = TRAIN.parents[1]  # one test needs "bin/train"
 

@@ -10,7 +10,7 @@ import h5py
 import numpy as np
 
 from skewbench.analysis.tests.fixture import ROOT
-from skewbench.jobs.tests.train.train_cli_test import TRAIN, TrainTest, small
+from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, small
 
 SHAPE, CLASSES = (6, 5, 3), 3
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4", "epochs": "1"}

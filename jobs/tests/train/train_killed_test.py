@@ -7,11 +7,10 @@ import re
 import signal
 import subprocess
 import time
-from pathlib import Path
 
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import SMALL, RunTest
+from skewbench.jobs.tests.train.helpers import ENDLESS, RunTest, rank_of
 
 RANKS = 3
 WORKERS_OF = ({0, 1, 2}, {3, 4}, {5, 6})  # by rank; on a ring, every rank is a neighbour of both others
@@ -19,18 +18,6 @@ EDGE = re.compile(
     r"worker (\d) (?:waits|may wait) for worker (\d) (?:\(edge \2 -> \1|to take its message \(edge \1 -> \2), "
     r"\d+ bytes missing\)"
 )
-ENDLESS = {**SMALL, "epochs": "1000000", "eval-every": "1000000"}
-
-
-def rank_of(process):
-    """Returns the MPI rank in a process's environment, or None for the launcher."""
-    try:
-        found = re.search(
-            rb"\0(?:OMPI_COMM_WORLD_RANK|PMI_RANK)=(\d+)\0", Path(f"/proc/{process}/environ").read_bytes()
-        )
-    except OSError:
-        return None
-    return int(found[1]) if found else None
 
 
 class Termination(RunTest):

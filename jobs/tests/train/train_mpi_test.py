@@ -6,7 +6,7 @@ import shutil
 import signal
 
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
+from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents
 
 OTHER = TRAIN.parent.parent.with_name(f"{TRAIN.parent.parent.name}-other-mpi") / "bin/train"
 LONG = {**SMALL, "eval-every": "0.25", "epochs": "200", "eval-samples": "8"}

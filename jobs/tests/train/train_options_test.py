@@ -9,7 +9,7 @@ import h5py
 import numpy as np
 
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents
+from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents
 
 SHARDS = np.array([3, 30, 8, 13, 21])
 N, BATCH, RATE, SHAPE = len(SHARDS), 4, 0.05, (5, 5, 3)

@@ -5,7 +5,7 @@ import subprocess
 
 import h5py
 
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest
+from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest
 
 WITHOUT_THREADS = """int PMPI_Init_thread(int*, char***, int, int*);
 int MPI_Init_thread(int* argc, char*** argv, int required, int* provided) {

@@ -16,7 +16,7 @@ from pathlib import Path
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.tests.fixture import ROOT, wait_for
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
+from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each

@@ -1,121 +1,34 @@
 """Tests the output of build/bin/train end to end: the result schema, the same bits on any number of ranks and from --case, byte counts,
 user-supplied quadratics against NumPy, divergence, a full disk and a deleted file. For restarts, see train_restart_test.py."""
 
-import functools
 import os
 import re
-import shlex
 import signal
 import subprocess
 import tempfile
-import unittest
 from pathlib import Path
 
 import h5py
 import numpy as np
 
-from skewbench.analysis.tests.fixture import BUILD, ROOT, wait_for
+from skewbench.analysis.tests.fixture import wait_for
 from skewbench.jobs.run import launch
-
-TRAIN = BUILD / "bin/train"
-SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four other jobs
-
-# Seven workers divide unevenly among the ranks. An epoch has 84 / (7 * 3) = 4 steps.
-SMALL = {
-    "dataset": "synthetic:8x8x1,4,84,40",
-    "model": "mlp",
-    "norm": "none",
-    "workers": "7",
-    "batch": "3",
-    "lr": "0.1",
-    "skew": "dirichlet:0.5",
-    "eval-samples": "20",
-    "eval-every": "0.5",
-    "epochs": "2",
-}
-WORKERS, STEPS, EVALUATIONS = 7, 8, 5
-ALL_REDUCE = ("algorithm", "all_reduce_sgd"), ("topology", "complete")
-QUADRATICS = {"dataset": "quadratics", "workers": "5", "epochs": "40", "eval-every": "10", "trajectory": ""}
-
-# Datasets that depend only on the case.
-BITS = (
-    "epoch",
-    "step",
-    "samples",
-    "train_loss",
-    "evaluated_samples",
-    "full",
-    "loss",
-    "accuracy",
-    "accuracy_top5",
-    "loss_of_average",
-    "accuracy_of_average",
-    "consensus_distance",
-    "payload_bytes",
+from skewbench.jobs.tests.train.helpers import (
+    ALL_REDUCE,
+    BITS,
+    COMMAND,
+    EVALUATIONS,
+    QUADRATICS,
+    SECONDS,
+    SMALL,
+    STEPS,
+    TRAIN,
+    WORKERS,
+    RunTest,
+    contents,
+    words,
 )
-
-
-def words(options):
-    return [word for name, value in options.items() for word in ([f"--{name}", value] if value else [f"--{name}"])]
-
-
-def contents(path):
-    """Returns the datasets and the attributes of the root group."""
-    with h5py.File(path, "r") as file:
-        return {name: item[()] for name, item in file.items() if isinstance(item, h5py.Dataset)}, dict(file.attrs)
-
-
-def rows_of(arrays, count):
-    return {name: arrays[name][:count] for name in BITS}
-
-
-class RunTest(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        if not TRAIN.exists():
-            raise AssertionError(f"{TRAIN} is not built")
-        cls.launcher = launch.find_launcher(TRAIN)
-        folder = tempfile.TemporaryDirectory()
-        cls.addClassCleanup(folder.cleanup)
-        cls.folder = Path(folder.name)
-
-    @classmethod
-    def start(cls, options, ranks, out, train=(str(TRAIN),), launcher=None, **how):
-        program = (launcher or cls.launcher).start([*train, *words(options), "--out", str(out)], ranks, bind=False)
-        return subprocess.Popen(
-            program,
-            **{"cwd": ROOT, "env": launch.environment()} | how,
-            text=True,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
-
-    @classmethod
-    def run_train(cls, options, ranks, out):
-        process = cls.start(options, ranks, out)
-        try:
-            output, _ = process.communicate(timeout=SECONDS)
-        except subprocess.TimeoutExpired:
-            launch.end(process, 1)
-            raise AssertionError(f"hangs: {shlex.join(process.args)}") from None
-        if process.returncode != 0:
-            raise AssertionError(f"exit code {process.returncode}: {output}")
-        return output
-
-    @classmethod
-    @functools.lru_cache(maxsize=None)
-    def result(cls, ranks, *changes):
-        """Runs SMALL with these (option, value) pairs and returns the result's path. Cached."""
-        path = cls.folder / f"{ranks}_{len(list(cls.folder.iterdir()))}.h5"
-        cls.run_train({**SMALL, **dict(changes)}, ranks, path)
-        return path
-
-    def assert_same_bits(self, got, want):
-        for name in BITS:
-            self.assertEqual(got[name].shape, want[name].shape, name)
-            self.assertEqual(got[name].tobytes(), want[name].tobytes(), f"{name}: {got[name]} instead of {want[name]}")
+from skewbench.paths import ROOT
 
 
 class Length(RunTest):
@@ -511,9 +424,7 @@ class Killed(RunTest):
         unset = {name: value for name, value in os.environ.items() if name not in launch.PLACES}
         with subprocess.Popen(
             [
-                ROOT / "jobs/train",
-                "--build",
-                TRAIN.parent.parent,
+                *COMMAND,
                 "--ranks",
                 "2",
                 *words(self.LONG),

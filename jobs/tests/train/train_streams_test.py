@@ -4,7 +4,7 @@ from skewbench.analysis.papers import scadles_streams
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import ROOT
-from skewbench.jobs.tests.train.train_run_test import RunTest
+from skewbench.jobs.tests.train.helpers import RunTest
 
 SWEEP = ROOT / "jobs/sweeps/scadles-streams.toml"
 TWO_MODELS_DIFFER = 0.3  # seconds; the most by which the paper's two curves differ where the stream sets the pace
