@@ -39,9 +39,10 @@ def run_skewbench(*arguments: object, cwd: Path | None = None, **variables: str)
 
 @pytest.fixture
 def cli(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess]:
-    """Runs the command in tmp_path, and fails unless it exits with `code`: cli("list", "codecs").stdout."""
+    """Runs the command in tmp_path, where its results go too. Fails unless it exits with `code`."""
 
     def run(*arguments, code=0, **variables):
+        variables.setdefault("SKEWBENCH_WORK", str(tmp_path))
         done = run_skewbench(*arguments, cwd=tmp_path, **variables)
         assert done.returncode == code, done.stdout + done.stderr
         return done

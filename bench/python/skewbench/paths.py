@@ -13,7 +13,7 @@ ROOT = _PACKAGE.parents[2] if IN_CLONE else _PACKAGE
 # Holds the compiled programs, in bin/.
 BUILD = Path(os.environ.get("SKEWBENCH_BUILD") or ROOT / "build").absolute()
 # New results go to results/ below this folder.
-WORK = ROOT if IN_CLONE else Path.cwd()
+WORK = Path(os.environ.get("SKEWBENCH_WORK") or (ROOT if IN_CLONE else Path.cwd())).absolute()
 
 
 def program(name: str) -> Path:

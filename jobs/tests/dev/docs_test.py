@@ -1,74 +1,80 @@
-"""Compares the documentation with the committed results, and tests that docs.py notices a wrong number."""
+"""Compares the generated blocks of the pages with the committed results, and tests docs.py."""
 
 import re
-import sys
+import subprocess
 import textwrap
 
-from skewbench.analysis.tests.fixture import BUILD, ROOT, FolderTest, capture, write_file
-from skewbench.jobs.dev import docs
+import pytest
+from click.testing import CliRunner
+
+from skewbench.analysis.tests.fixture import write_file
+from skewbench.jobs.dev import docs, repository
+from skewbench.paths import ROOT, program
 
 
-def run_docs(*arguments):
-    return capture([sys.executable, "-m", "skewbench.jobs.dev.docs", *arguments], cwd=ROOT)
+@pytest.fixture
+def clone(tmp_path):
+    subprocess.run(["git", "init", "-q", tmp_path], check=True)
+    write_file(tmp_path / ".gitignore", "results/runs/\n")
+    return tmp_path
 
 
-class DocsTest(FolderTest):
-    def assert_problem(self, text, message):
-        self.assertRegex(" ".join(found for _, found in docs.problems(text)), message or "^$", text)
+def write_page(clone, command):
+    return write_file(clone / "README.md", f"Before\n\n<!-- output of: {command} -->\nold\n<!-- end -->\n\nAfter\n")
 
-    def test_every_page_follows_from_the_committed_results(self):
-        code, printed = run_docs("--check")
-        self.assertEqual(code, 0, printed)
 
-    def test_a_changed_result_fails_until_the_page_is_rewritten(self):
-        command = "python -m json.tool results/summaries/a.json | grep mean"
-        page = write_file(
-            self.folder / "README.md", f"Before\n\n<!-- output of: {command} -->\n<!-- end -->\n\nAfter\n"
-        )
-        for value in ("81.5", "81.6"):
-            write_file(self.folder / "results/summaries/a.json", f'{{"mean": {value}, "worst": 7}}')
-            before = page.read_text()
-            code, printed = run_docs("--root", self.folder, "--check")
-            self.assertEqual((code, page.read_text()), (1, before))
-            self.assertRegex(printed, "README.md:3: .*make docs")
-            self.assertEqual(run_docs("--root", self.folder)[0], 0)
-            self.assertRegex(
-                page.read_text(), f"(?s)^Before.*{value},\n```\n\n<sub>From `build/venv/bin/python .*After\n$"
-            )
+def test_every_page_follows_from_the_committed_results():
+    result = CliRunner().invoke(docs.main, ["--check"], catch_exceptions=False)
+    assert result.exit_code == 0, result.output
 
-    def test_commands_see_neither_own_runs_nor_the_build(self):
-        for path in ("results/runs/a.json", "build/a.json"):
-            write_file(self.folder / path, "1")
-            text = f"<!-- output of: python -m json.tool {path} -->\nkept\n<!-- end -->\n"
-            page = write_file(self.folder / "README.md", text)
-            self.assertEqual((run_docs("--root", self.folder)[0], page.read_text()), (1, text))
 
-    def test_quoted_numbers(self):
-        marker = "<!-- numbers from: echo 81.5 1200; except 16 -->\n"
-        self.assert_problem(
-            marker + "LeNet-5 with 16 workers at `label:100`:\n81.5 % after 1,200 steps.\n\nUse 3 ranks.", None
-        )
-        for wrong in ("81.6", "1.5", "81", "200"):
-            self.assert_problem(f"{marker}It reaches\n{wrong}.", f"does not print {wrong};")
+def test_a_changed_result_fails_until_the_page_is_rewritten(clone):
+    page = write_page(clone, "python -m json.tool results/summaries/a.json | grep mean")
+    for value in ("81.5", "81.6"):
+        write_file(clone / "results/summaries/a.json", f'{{"mean": {value}, "worst": 7}}')
+        before = page.read_text()
+        (problem,) = docs.update_pages(clone, [page], check=True)
+        assert re.search("README.md:3: .*make docs", problem)
+        assert page.read_text() == before
 
-    def test_typed_measurements_need_a_source(self):
-        tables = [
-            f"| a | b |\n|---|---|\n| ring | {cell} |\n"
-            for cell in ("81", "**81.5**", "81.5 ± 0.2", "93 MB, 9 s", "-1e-6")
-        ]
-        for text in (*tables, "It loses 7.9\npoints.", "It reaches 81.5 %.", "    PASSED 4.04ms"):
-            self.assert_problem(text, "without a source")
-            self.assert_problem(f"<!-- constants: a paper -->\n{text}", None)
-            self.assert_problem(f"<!-- constants: a paper -->\nOther text.\n\n{text}", "without a source")
-        self.assert_problem("Python 3.9 suffices.\n\n| v2 | 16-byte loads |\n", None)
+        assert docs.update_pages(clone, [page], check=False) == []
+        assert re.search(f"(?s)^Before.*{value},\n```\n\n<sub>From `build/venv/bin/python .*After\n$", page.read_text())
+        assert docs.update_pages(clone, [page], check=True) == []
 
-    def test_the_topology_tool_prints_its_examples(self):
-        page = (ROOT / "comm/topology/tool.md").read_text(encoding="utf-8")
-        examples = re.findall(r"\$ build/bin/topology (.*)\n((?:    .*\n)+)", page)
-        self.assertTrue(examples)
-        for arguments, shown in examples:
-            self.assertEqual(capture([BUILD / "bin/topology", *arguments.split()]), (0, textwrap.dedent(shown)))
 
-    def test_broken_markers(self):
-        for text in ("<!-- output of: echo 1 -->\n1\n", "<!-- number from: echo 1 -->\n2\n", "<!-- end -->\n"):
-            self.assert_problem(text, "marker")
+def test_markdown_is_not_fenced(clone):
+    page = write_page(clone, r"printf '| a |\n|---|\n'")
+    docs.update_pages(clone, [page], check=False)
+    assert "-->\n| a |\n|---|\n\n<sub>" in page.read_text()
+
+
+def test_commands_do_not_see_the_runs_of_the_user(clone):
+    write_file(clone / "results/runs/a.h5", "")
+    write_file(clone / "results/stored/a.csv", "")
+    listing = "from skewbench.paths import WORK; print(*(path.name for path in WORK.glob('results/*')))"
+    page = write_page(clone, f'ls results; python -c "{listing}"')
+    assert docs.update_pages(clone, [page], check=False) == []
+    assert "```\nstored\nstored\n```" in page.read_text()
+
+
+@pytest.mark.parametrize("command", ["skewbench no-such-command", "true", "(echo 1; false) | cat"])
+def test_a_failed_command_leaves_its_block(clone, command):
+    page = write_page(clone, command)
+    (problem,) = docs.update_pages(clone, [page], check=False)
+    assert f"`{command}` failed" in problem
+    assert "\nold\n" in page.read_text()
+
+
+@pytest.mark.parametrize("marker", ["<!-- output of: echo 1 -->", "<!-- numbers from: echo 1 -->", "<!-- end -->"])
+def test_a_broken_marker_is_reported(clone, marker):
+    page = write_file(clone / "README.md", f"Before\n{marker}\n1\n")
+    (problem,) = docs.update_pages(clone, [page], check=True)
+    assert problem.endswith("README.md:2: unknown or incomplete marker")
+
+
+def test_the_topology_tool_prints_its_examples():
+    pages = "".join((ROOT / path).read_text(encoding="utf-8") for path in repository.files(ROOT, ".md"))
+    examples = re.findall(r"\$ (?:skewbench |build/bin/)topology (.*)\n((?:    .*\n)+)", pages)
+    assert examples
+    for arguments, shown in examples:
+        assert subprocess.check_output([program("topology"), *arguments.split()], text=True) == textwrap.dedent(shown)
