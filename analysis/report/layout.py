@@ -1,137 +1,224 @@
-"""A small table with a title and notes, as terminal text of 80 columns, Markdown or HTML."""
+"""One small table with a title and notes, rendered as terminal text, Markdown, LaTeX, CSV or HTML."""
 
-import html
+from __future__ import annotations
+
+import csv
+import io
 import itertools
+import sys
 import textwrap
+import unicodedata
 from dataclasses import dataclass, field
 
+import rich.console
+import rich.table
+
 WIDTH = 80
+FORMATS = ("text", "markdown", "latex", "csv")  # what commands offer as --format
+GAP = 2  # spaces between two columns of text
+
+LATEX = {
+    **{character: "\\" + character for character in "&%$#_{}"},
+    "\\": r"\textbackslash{}",
+    "~": r"\textasciitilde{}",
+    "^": r"\textasciicircum{}",
+    "<": "$<$",
+    ">": "$>$",
+    "|": "$|$",
+    "[": "{[}",  # after the end of a row, LaTeX takes [ and * for arguments
+    "*": "{*}",
+    "±": r"$\pm$",
+    "×": r"$\times$",
+    "·": r"$\cdot$",
+    "−": "$-$",
+    "≤": r"$\le$",
+    "≥": r"$\ge$",
+    "≈": r"$\approx$",
+    "→": r"$\to$",
+    "↑": r"$\uparrow$",
+    "↓": r"$\downarrow$",
+    "†": r"\dag{}",
+    "‡": r"\ddag{}",
+    "²": "$^2$",
+    "α": r"$\alpha$",
+    "ζ": r"$\zeta$",
+    "θ": r"$\theta$",
+    "µ": r"$\mu$",
+}
+# For terminals whose encoding lacks these characters.
+ASCII = {"±": "+-", "×": "x", "·": ".", "−": "-", "→": "->", "↑": "^", "↓": "v", "†": "+", "‡": "!", "µ": "u"}
 
 
 @dataclass
 class Block:
-    """A table. The first `labels` columns identify a row, and are repeated when a wide table is split for the terminal."""
+    """A table. Its first `labels` columns name a row and are set flush left; the others are set flush right.
+
+    In HTML and LaTeX, neighbouring headers of the form `group: name` share a heading.
+    """
 
     title: str
-    header: list
-    rows: list
-    labels: int
-    notes: list = field(default_factory=list)
+    header: list[str]
+    rows: list[list]
+    labels: int = 1
+    notes: list[str] = field(default_factory=list)
+
+    def groups(self) -> list[tuple[str, int]]:
+        """Returns the shared headings with the number of columns below each, or nothing if there are none."""
+        groups = [str(name).rpartition(": ")[0] for name in self.header]
+        if not any(groups):
+            return []
+        return [(group, len(list(members))) for group, members in itertools.groupby(groups)]
+
+    def names(self) -> list[str]:
+        """Returns the headers without their groups."""
+        return [str(name).rpartition(": ")[2] for name in self.header]
 
 
-def as_text(block, width=WIDTH):
-    """Returns the table in parts that fit `width`. If the labels are too wide to repeat, a row number and the first label stand in."""
-    widths, tables = _widths(block), [block]
-    if (
-        block.labels > 1
-        and sum(widths[: block.labels]) + block.labels + 2 + max(widths[block.labels :], default=-3) > width
-    ):
-        tables = [
-            Block(
-                "",
-                ["#", block.header[0], *block.header[part]],
-                [[number, row[0], *row[part]] for number, row in enumerate(block.rows, 1)],
-                2,
-            )
-            for part in (slice(block.labels, None), slice(1, block.labels))
-            if block.header[part]
-        ]
-    parts = [_text_part(table, columns) for table in tables for columns in _cut(table, width)]
-    lines = [block.title, ""] if block.title else []
-    lines += "\n\n".join(parts).splitlines()
-    return "\n".join([*lines, *(line for note in block.notes for line in hanging("- ", note, width))])
+def render(block: Block, format: str = "text") -> str:
+    """Returns the table in one of FORMATS or as "html", without a final newline. CSV has no title and no notes."""
+    renderers = {"text": as_text, "markdown": as_markdown, "latex": as_latex, "csv": as_csv, "html": as_html}
+    return renderers[format](block)
 
 
-def wrap(text):
-    """Breaks a text into lines of WIDTH columns, never within a word or path."""
-    return "\n".join(hanging("", text))
+def show(*parts: Block | str, format: str = "text") -> None:
+    """Prints tables and ready texts, with an empty line between them. No locale makes it fail."""
+    text = "\n\n".join(part if isinstance(part, str) else render(part, format) for part in parts)
+    print(printable(text), flush=True)
 
 
-def hanging(head, text, width=WIDTH):
-    """Returns the wrapped lines of a text, with `head` before the first line and a matching indent before the others."""
+def printable(text: str) -> str:
+    """Replaces the characters that the encoding of standard output lacks."""
+    encoding = sys.stdout.encoding or "utf-8"
+    for character in set(text):
+        if not character.encode(encoding, errors="ignore"):
+            text = text.replace(character, ASCII.get(character) or _spelled(character))
+    return text
+
+
+def _spelled(character: str) -> str:
+    name = unicodedata.name(character, "")
+    return name.split()[-1].lower() if name.startswith("GREEK") else "?"
+
+
+def wrap(text: str, head: str = "", width: int = WIDTH) -> str:
+    """Breaks a text into lines, never within a word or path. The lines after the first are indented like `head`."""
     indent = " " * len(head)
-    return textwrap.wrap(
+    return textwrap.fill(
         text, width, initial_indent=head, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
     )
 
 
-def _widths(block):
-    return [max(len(str(cell)) for cell in column) for column in zip(block.header, *block.rows)]
+def hanging(head: str, text: str, width: int = WIDTH) -> list[str]:
+    return wrap(text, head, width).splitlines()
 
 
-def _cut(block, width):
-    """Returns the column numbers of each part: the labels and as many other columns as fit, but at least one."""
-    widths = _widths(block)
-    label_columns = list(range(block.labels))
-    room = width - sum(widths[column] + 1 for column in label_columns)
-    parts, used = [[]], 0
-    for column in range(block.labels, len(block.header)):
-        need = widths[column] + 2
-        if parts[-1] and used + need > room:
+def as_text(block: Block, width: int = WIDTH) -> str:
+    """Returns plain text. A table wider than `width` is cut into parts, each of which repeats the labels."""
+    parts = [_text_part(part) for part in _cut(block, width)]
+    if block.title:
+        parts.insert(0, wrap(block.title, width=width))
+    notes = [wrap(note, "- ", width) for note in block.notes]
+    return "\n".join(["\n\n".join(parts), *notes])
+
+
+def _cut(block: Block, width: int) -> list[Block]:
+    widths = [GAP + max(len(str(cell)) for cell in column) for column in zip(block.header, *block.rows)]
+    room = width + GAP - sum(widths[: block.labels])
+    if block.labels > 2 and max(widths[block.labels :], default=0) > room:
+        return _cut(_numbered(block), width)
+
+    parts = [[]]
+    for column in range(block.labels, len(widths)):
+        if parts[-1] and sum(widths[other] for other in [*parts[-1], column]) > room:
             parts.append([])
-            used = 0
         parts[-1].append(column)
-        used += need
-    return [label_columns + part for part in parts]
+    return [_select(block, [*range(block.labels), *part]) for part in parts]
 
 
-def _text_part(block, columns):
-    widths = _widths(block)
+def _numbered(block: Block) -> Block:
+    """For labels that are too wide to repeat: only a row number and the first label stay in front."""
 
-    def line(cells):
-        text = ""
-        for column in columns:
-            cell = str(cells[column])
-            text += cell.ljust(widths[column]) + " " if column < block.labels else "  " + cell.rjust(widths[column])
-        return text.rstrip()
+    def reordered(cells: list) -> list:
+        return [cells[0], *cells[block.labels :], *cells[1 : block.labels]]
 
-    return "\n".join(line(cells) for cells in [block.header, *block.rows])
+    rows = [[number, *reordered(row)] for number, row in enumerate(block.rows, 1)]
+    return Block("", ["#", *reordered(block.header)], rows, labels=2)
 
 
-def as_markdown(block):
-    def line(cells):
+def _select(block: Block, columns: list[int]) -> Block:
+    header, *rows = ([row[column] for column in columns] for row in [block.header, *block.rows])
+    return Block("", header, rows, block.labels)
+
+
+def _text_part(block: Block) -> str:
+    table = rich.table.Table(box=None, pad_edge=False)
+    for column, name in enumerate(block.header):
+        table.add_column(str(name), justify="left" if column < block.labels else "right")
+    for row in block.rows:
+        table.add_row(*map(str, row))
+    # The console is wide and plain, so that the text is the same on every terminal and no number is cut.
+    output = io.StringIO()
+    rich.console.Console(file=output, width=10_000, height=25, color_system=None, markup=False, emoji=False).print(
+        table
+    )
+    return "\n".join(line.rstrip() for line in output.getvalue().splitlines())
+
+
+def as_markdown(block: Block) -> str:
+    """Returns a GitHub table, with the title in bold and the notes as a list."""
+
+    def line(cells: list) -> str:
         return "| " + " | ".join(str(cell).replace("|", "\\|") for cell in cells) + " |"
 
-    alignment = "|" + "|".join("---" if column < block.labels else "--:" for column in range(len(block.header))) + "|"
-    lines = [f"**{block.title}**", ""] if block.title else []
-    lines += [line(block.header), alignment, *(line(row) for row in block.rows)]
-    return "\n".join(lines + ([""] if block.notes else []) + [f"- {note}" for note in block.notes])
+    rule = "|" + "---|" * block.labels + "--:|" * (len(block.header) - block.labels)
+    parts = ["\n".join([line(block.header), rule, *map(line, block.rows)])]
+    if block.title:
+        parts.insert(0, f"**{block.title}**")
+    if block.notes:
+        parts.append("\n".join(f"- {note}" for note in block.notes))
+    return "\n\n".join(parts)
 
 
-def as_html(block):
-    """Returns an HTML table that scrolls sideways in a narrow window. Headers of the form `group: name` get a row for the groups."""
-    splits = [str(name).rpartition(": ") for name in block.header]
-    groups = [(group, len(list(members))) for group, members in itertools.groupby(split[0] for split in splits)]
-    first = [column > 0 and splits[column][0] != splits[column - 1][0] for column in range(len(splits))]
+def as_latex(block: Block) -> str:
+    """Returns a `table` environment for the package booktabs. The title is its caption."""
 
-    def cell(tag, column, value):
-        kind = "label" if column < block.labels else state_class(str(value))
-        return f'<{tag} class="{kind}{" first" if first[column] else ""}">{html.escape(str(value))}</{tag}>'
+    def escaped(text: object) -> str:
+        return str(text).translate(str.maketrans(LATEX))
 
-    head = "".join(cell("th", column, split[2]) for column, split in enumerate(splits))
-    if len(groups) > 1:
-        above = "".join(
-            f'<th class="group{" first" if place else ""}" colspan="{count}">{html.escape(group)}</th>'
-            for place, (group, count) in enumerate(groups)
-        )
-        head = f"{above}</tr>\n<tr>{head}"
-    body = "\n".join(
-        "<tr>" + "".join(cell("td", column, value) for column, value in enumerate(row)) + "</tr>" for row in block.rows
+    def line(cells: list) -> str:
+        return " & ".join(map(escaped, cells)) + r" \\"
+
+    lines = [r"\begin{table}", r"\centering"]
+    if block.title:
+        lines.append(rf"\caption{{{escaped(block.title)}}}")
+    alignment = "l" * block.labels + "r" * (len(block.header) - block.labels)
+    lines += [rf"\begin{{tabular}}{{{alignment}}}", r"\toprule"]
+    if block.groups():
+        groups = [rf"\multicolumn{{{count}}}{{c}}{{{escaped(group)}}}" for group, count in block.groups()]
+        lines.append(" & ".join(groups) + r" \\")
+    lines += [line(block.names()), r"\midrule", *map(line, block.rows), r"\bottomrule", r"\end{tabular}"]
+    lines += [rf"\par{{\footnotesize {escaped(note)}\par}}" for note in block.notes]
+    return "\n".join([*lines, r"\end{table}"])
+
+
+def as_csv(block: Block) -> str:
+    """Returns the header and the rows."""
+    output = io.StringIO()
+    csv.writer(output, lineterminator="\n").writerows([block.header, *block.rows])
+    return output.getvalue().removesuffix("\n")
+
+
+def as_html(block: Block) -> str:
+    """Returns a fragment of a page. The report's style sheet knows its classes."""
+    return fill_template("table.html", block=block)
+
+
+def fill_template(name: str, **values: object) -> str:
+    """Renders one of the files in templates/. Values are escaped for HTML."""
+    import jinja2  # only pages need it
+
+    loader = jinja2.PackageLoader("skewbench.analysis.report")
+    environment = jinja2.Environment(
+        loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True, undefined=jinja2.StrictUndefined
     )
-    title = f"<h3>{html.escape(block.title)}</h3>\n" if block.title else ""
-    notes = "".join(f"<li>{html.escape(note)}</li>" for note in block.notes)
-    return (
-        f'{title}<div class="scroll"><table><thead><tr>{head}</tr></thead>\n<tbody>{body}</tbody></table></div>\n'
-        + (f'<ul class="notes">{notes}</ul>\n' if notes else "")
-    )
-
-
-def state_class(text):
-    """Returns the CSS class of a cell, which highlights failed and unfinished cases."""
-    word = text.lower()
-    if word.startswith(("diverged", "failed", "incorrect", "nan")):
-        return "bad"
-    unfinished = ("missing", "running", "interrupted", "not run", "not_verified", "outdated", "unreadable", "(")
-    if word.startswith(unfinished) or word.endswith("‡"):
-        return "open"
-    return "number"
+    return environment.get_template(name).render(values)
