@@ -89,7 +89,7 @@ run_side_by_side() {
     ) &
     children+=($!)
   done
-  supervise "${children[@]}" 2>/dev/null  # "Terminated" would hide Slurm's reason from `make status`
+  supervise "${children[@]}" 2>/dev/null  # "Terminated" would hide Slurm's reason from `sweep status`
   rm -rf "$scratch"  # a requeue may kill the EXIT trap
   [ $status = 0 ] && [ -e "$failed" ] && status=1
 }
