@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import importlib
+import importlib.util
+import os
 import sys
 
 import click
 
-from skewbench import Error
+from skewbench import Error, __version__, paths
 
 # In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
 COMMANDS = {
@@ -40,12 +42,21 @@ class Commands(click.Group):
 
 
 @click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(__version__, message="%(prog)s %(version)s")
+@click.version_option(
+    str(paths.BUILD / "bin"),
+    "--bin-dir",
+    message="%(version)s",
+    help="Show the folder of the MPI programs, for your own mpirun or srun.",
+)
 def skewbench() -> None:
     """Benchmarks for decentralized deep learning on skewed (non-IID) data."""
 
 
 def main() -> None:
     """Runs the command. A fault that the user can mend ends it with one sentence and exit code 1."""
+    if importlib.util.find_spec("torch"):
+        os.environ.setdefault("SKEWBENCH_PYTHON", sys.executable)  # the driver runs PyTorch tasks with it
     try:
         skewbench(prog_name="skewbench")
     except Error as error:

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Makes a machine ready to build and run: install.sh BUILD [NAME...]
+# Only lists what is missing, for `pip install .`: install.sh BUILD --missing
 #
 # Each part is probed by building and starting a tiny program. Missing parts are installed with apt, as root or through sudo without a
 # password. Elsewhere the script says how to get them, and stops. Then it makes the Python environment BUILD/venv from
-# analysis/requirements.txt and each jobs/setup/NAME.txt. It prints nothing when there is nothing to do.
+# requirements.txt and each NAME.txt. It prints nothing when there is nothing to do.
 #
 # Environment: CXX, MPICXX, NVCC, DEPS, DATA, PYTHON3, APT, PIP and CI as in README.md. OPTIONAL lists the parts that the caller can do
 # without; `tools` stands for what only tests use, `all_but_python` for all others.
@@ -17,7 +18,6 @@ cxx=${CXX:-g++}
 mpicxx=${MPICXX:-mpicxx}
 deps=${DEPS:-}
 log=$build/setup.log
-requirements=$root/analysis/requirements.txt
 mkdir -p "$build" || exit 1
 export LC_ALL=C.UTF-8  # messages of compilers and of apt are searched below
 python_path=${PYTHONPATH:-}
@@ -209,7 +209,7 @@ make_environment() {
       "$python" -m venv "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
     fi
   fi
-  add "$requirements"
+  add "$here/requirements.txt"
 }
 
 # Checks whether the CUDA toolkit has the binary tools for `make cuda-report`. PyPI has them for Linux on x86-64 and Arm.
@@ -221,6 +221,12 @@ has_cuda_tools() {
 }
 
 declare -A reasons
+if [ "${2:-}" = --missing ]; then
+  parts="$compiler $mpi hdf5 onednn benchmark cli11 fmt zlib"
+  look
+  for part in "${missing[@]}"; do printf '%s\t%s\t%s\n' "$part" "$(label "$part")" "$(packages "$part")"; done
+  exit 0
+fi
 look || install_missing
 (make_environment) || is_optional python || exit 1
 if ! is_optional tools; then

@@ -16,7 +16,17 @@ class Error(Exception):
     """A fault that the user can mend. The message is one sentence."""
 
 
+def _read_version() -> str:
+    """Returns the version from the header that the compiled programs take it from."""
+    from skewbench.paths import ROOT
+
+    header = (ROOT / "kernels/base/version.h").read_text(encoding="utf-8")
+    return header.partition('kVersion = "')[2].partition('"')[0]
+
+
 def __getattr__(name):
+    if name == "__version__":
+        return _read_version()
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(importlib.import_module(f".{_MODULES[name]}", __name__), name)

@@ -1,0 +1,80 @@
+"""What an installed package holds, for pip and for `make install`. It needs only the standard library."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+
+from skewbench.paths import ROOT
+
+PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
+# These keep the paths that they have in a clone.
+FOLDERS = (
+    "analysis",
+    "bench/kernels/shapes",
+    "bench/python/examples",
+    "jobs",
+    "partitions",
+    "results/published",
+    "results/stored",
+    "results/summaries",
+)
+_LEFT_OUT = shutil.ignore_patterns(
+    ".*", "__pycache__", "tests", "conftest.py", "*_test.py", "*_fixture.py", "*.cc", "*.h", "*.partial", "*.lock"
+)
+
+# The driver starts the `python` beside it unless SKEWBENCH_PYTHON is set. A wheel cannot know where it will be installed.
+_TASK_PYTHON = """#!/bin/sh
+# Starts the interpreter of this package, which is in PREFIX/lib/python3.N/site-packages.
+self=$(readlink -f -- "$0")
+library=${self%/*/skewbench/build/bin/python}
+name=${library##*/}
+[ ! -x "${library%/*/*}/bin/$name" ] || exec "${library%/*/*}/bin/$name" "$@"
+case $name in python3*) exec "$name" "$@" ;; esac
+exec python3 "$@"
+"""
+
+
+def git_state() -> tuple[str, str]:
+    """Returns the clone's commit, and "yes" or "no" for whether files differ from it. Both are "unknown" without git."""
+
+    def ask(*words: str) -> str:
+        command = ["git", "--no-optional-locks", "--git-dir=.git", *words]
+        return subprocess.check_output(command, cwd=ROOT, text=True, stderr=subprocess.DEVNULL).strip()
+
+    try:
+        return ask("rev-parse", "HEAD"), "yes" if ask("status", "--porcelain") else "no"
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown", "unknown"
+
+
+def write_revision(folder: Path) -> None:
+    """Writes the file from which the programs in `folder` take the revision that their results name."""
+    (folder / "revision").write_text(" ".join(git_state()) + "\n")
+
+
+def copy_sources(package: Path, folders: tuple[str, ...] = FOLDERS) -> None:
+    """Makes the new folder `package` from the Python modules and `folders` of this clone, without their tests."""
+    shutil.copytree(ROOT / "bench/python/skewbench", package, ignore=_LEFT_OUT)
+    for folder in folders:
+        if (ROOT / folder).is_dir():
+            shutil.copytree(ROOT / folder, package / folder, ignore=_LEFT_OUT)
+    (package / "kernels/base").mkdir(parents=True)
+    shutil.copy(ROOT / "kernels/base/version.h", package / "kernels/base")
+    shutil.copy(ROOT / "LICENSE", package)
+
+
+def copy_package(package: Path, build: Path) -> None:
+    """Makes the new folder `package` from this clone, and from the programs and datasets of the folder `build`."""
+    copy_sources(package)
+    programs = package / "build/bin"
+    programs.mkdir(parents=True)
+    for name in PROGRAMS:
+        if (build / "bin" / name).exists():
+            shutil.copy(build / "bin" / name, programs)
+    write_revision(programs)
+    (programs / "python").write_text(_TASK_PYTHON)
+    (programs / "python").chmod(0o755)
+    if (build / "share/datasets").is_dir():
+        shutil.copytree(build / "share/datasets", package / "build/share/datasets")
