@@ -1,155 +1,175 @@
-"""Tunes the learning rates of a sweep with a [tune] table and writes FILE.rates.toml: python jobs/run/tune.py FILE.toml
+"""Searches the learning rates of a sweep with a [tune] table, and writes them to FILE.rates.toml (jobs/sweeps.md).
 
-The best rate gives the highest final accuracy of the mean worker or, on quadratics, the fewest steps to the target. Other tasks without
-an accuracy compare the averaged model's loss. A diverged run ranks last, and ties go to the smaller rate.
-jobs/sweeps.md describes the search.
+The best rate gives the highest final accuracy of the mean worker or, on quadratics, the fewest steps to the target.
+Other tasks without an accuracy compare the averaged model's loss. A diverged run ranks last.
 """
 
-import argparse
+from __future__ import annotations
+
 import math
 import os
-import re
-import time
+from collections.abc import Callable
+from typing import NamedTuple
 
 from skewbench import Error
-from skewbench.analysis.report import result_table
-from skewbench.analysis.runs.outcome import SUBOPTIMALITY
-from skewbench.analysis.sweeps import file_names, sweep_cases, sweep_file
-from skewbench.jobs.run import runner as sweep
+from skewbench.analysis.runs.outcome import SUBOPTIMALITY, Outcome
+from skewbench.analysis.sweeps import file_names, sweep_file
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.run.progress import say
+from skewbench.jobs.run.runner import Task
+from skewbench.paths import WORK
 
-FARTHEST = 30  # moves along the grid after which a search gives up
+FOLDER = WORK / "results/tuning"
+MOST_MOVES = 30  # along the grid, before a search gives up
 
 
-class Interrupted(Exception):
-    """A signal stopped the search."""
+class Score(NamedTuple):
+    """The quality of a trial: a sort key, of which larger is better, and the same as text."""
+
+    key: tuple
+    text: str
 
 
-def rate_at(rates, place):
+class NotTried(Exception):
+    """The search needs the score at the grid index in args[0]."""
+
+
+def rate_at(rates: list[float], index: int) -> float:
     """Returns the rate at a grid index. The grid extends beyond both ends by its outermost ratio."""
-    if 0 <= place < len(rates):
-        return rates[place]
-    end, inner, steps = (rates[0], rates[1], -place) if place < 0 else (rates[-1], rates[-2], place - len(rates) + 1)
+    if 0 <= index < len(rates):
+        return rates[index]
+    if index < 0:
+        end, inner, steps = rates[0], rates[1], -index
+    else:
+        end, inner, steps = rates[-1], rates[-2], index - len(rates) + 1
     return float(f"{end * (end / inner) ** steps:.4g}")
 
 
-def search(score, start):
-    """Climbs from `start` to an index that scores better than both neighbours; ties go to the lower index. A much lower index must
-    score worse too, because unstable learning rates can form a second peak."""
+def climb(score: Callable[[int], object], start: int) -> int:
+    """Climbs from `start` to an index that scores better than both neighbours. Ties go to the lower index.
+
+    A much lower index must score worse too, because unstable learning rates can form a second peak.
+    """
     best = lowest = start
-    for _ in range(FARTHEST):
+    for _ in range(MOST_MOVES):
         lowest = min(lowest, best - 1)
-        better = next(
-            (place for place in (best - 1, best + 1, lowest - 3) if (score(place), -place) > (score(best), -best)), None
-        )
-        if better is None:
+        for index in (best - 1, best + 1, lowest - 3):
+            if (score(index), -index) > (score(best), -best):
+                best = index
+                break
+        else:
             return best
-        best = better
-    raise Error(f"no learning rate is better than its neighbours after {FARTHEST} moves along the grid")
+    raise Error(f"no learning rate is better than its neighbours after {MOST_MOVES} moves along the grid")
 
 
-def quality(found):
-    """Returns the score of a finished Outcome as a sort key (larger is better) and as text."""
-    steps = found.run.steps_to_optimum(SUBOPTIMALITY)
-    if found.state == "DIVERGED":
-        return (-math.inf,), "diverged"
-    if not math.isnan(steps):  # runs that miss the target rank by their final loss
-        return (-steps, 0 if math.isfinite(steps) else -found.run.rows["loss_of_average"][-1]), f"{steps:g} steps"
-    if result_table.Grid([found]).without_classes():
-        loss = found.run.rows["loss_of_average"][-1]
-        return (-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}"
-    accuracy = found.numbers("mean")
-    return (-math.inf if math.isnan(accuracy) else accuracy,), f"{accuracy:.2f} %"
+def score_of(outcome: Outcome) -> Score:
+    """Returns the score of a finished trial."""
+    if outcome.state == "DIVERGED":
+        return Score((-math.inf,), "diverged")
+    loss = outcome.run.rows["loss_of_average"][-1]
+    steps = outcome.run.steps_to_optimum(SUBOPTIMALITY)
+    if math.isfinite(steps):
+        return Score((-steps, 0), f"{steps:g} steps")
+    if math.isinf(steps):  # it missed the target
+        return Score((-steps, -loss), f"{steps:g} steps")
+    accuracy = outcome.numbers("mean")
+    if not math.isnan(accuracy):
+        return Score((accuracy,), f"{accuracy:.2f} %")
+    return Score((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
 
 
-class Tuner:
-    def __init__(self, file, runner):
-        self.file, self.runner, self.display = file, runner, runner.display
+class Search:
+    """The search for one rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
 
-    def start(self, owner):
-        """Returns the grid index of the most similar tuned case (the latest on a tie), or else the middle of the grid."""
-        tuned = self.file.tuned()
-        if not tuned:
-            return len(self.file.rates) // 2
-        words = {
-            word for word in owner.split() if not word.startswith("seed=")
-        }  # another seed of the same cell is the best guess
-        rate = tuned[max(reversed(tuned), key=lambda other: len(words.intersection(other.split())))]
-        return min(
-            range(-FARTHEST, len(self.file.rates) + FARTHEST),
-            key=lambda place: abs(math.log(rate_at(self.file.rates, place) / rate)),
-        )
+    def __init__(self, file: SweepFile, key: str, choice: dict):
+        self.file = file
+        self.key = key
+        self.options = {name: value for name, value in choice.items() if name not in sweep_file.LAUNCH}
+        self.followers: list[Search] = []  # the searches that start from this one's result
+        self.start = len(file.rates) // 2
+        self.scores: dict[int, Score] = {}
 
-    def choose(self, owner, choice):
-        """Searches for the best rate of one case and appends it to the rates file."""
-        tried, options = {}, {name: value for name, value in choice.items() if name not in sweep_file.LAUNCH}
+    def start_at(self, rate: float) -> None:
+        """Makes the search start at the grid index that is closest to a rate."""
+        indices = range(-MOST_MOVES, len(self.file.rates) + MOST_MOVES)
+        self.start = min(indices, key=lambda index: abs(math.log(self._rate(index) / rate)))
 
-        def score(place):
-            if place not in tried:
-                (case,) = self.file.cases([(options, self.file.tune, {"lr": rate_at(self.file.rates, place)})])
-                case.stem = file_names.stem(case.name, case.config, [*options, "lr"])
-                tried[place] = quality(self.run(case, f"{owner} lr={rate_at(self.file.rates, place)}"))
-                self.display.keep(f"  lr {rate_at(self.file.rates, place):<8g} {tried[place][1]}")
-            return tried[place][0]
+    def next_tasks(self) -> list[Task]:
+        """Climbs as far as the known scores allow. Returns the next trial or, at the top, those of the followers."""
+        try:
+            best = climb(self._known_score, self.start)
+        except NotTried as missing:
+            return [self._trial(missing.args[0])]
+        self._save(best)
+        return self._start_followers(best)
 
-        self.display.keep(owner)
-        best = search(score, self.start(owner))
-        found = ", ".join(f"{rate_at(self.file.rates, place):g}: {text}" for place, (_, text) in sorted(tried.items()))
-        if owner not in self.file.tuned():  # a concurrent tuner may have finished first
-            is_first = not self.file.tuned_path.exists()
-            with open(self.file.tuned_path, "a", encoding="utf-8") as rates:
-                if is_first:
-                    rates.write("# Chosen by jobs/run/tune.py. Each comment lists the rates that were tried.\n")
-                rates.write(f'"{owner}" = {rate_at(self.file.rates, best):g}  # {found}\n')
+    def _rate(self, index: int) -> float:
+        return rate_at(self.file.rates, index)
 
-    def run(self, case, label):
-        runner, case.label = self.runner, label
-        found = sweep_cases.find_case(runner.folder, case)
-        if runner.is_due(found):
-            runner.begin = time.monotonic()
-            found = runner.run_case(case, found)
-        if runner.stop:
-            raise Interrupted
-        if not found.finished:
-            raise Error(f"{found.state}: {case.text}: {sweep.relative(found.reason)}")
-        return found
+    def _known_score(self, index: int) -> tuple:
+        if index not in self.scores:
+            raise NotTried(index)
+        return self.scores[index].key
 
+    def _trial(self, index: int) -> Task:
+        def record(_task: Task, outcome: Outcome) -> list[Task]:
+            if not outcome.finished:
+                return self._start_followers(self.start)
+            self.scores[index] = score_of(outcome)
+            return self.next_tasks()
 
-def main():
-    parser = argparse.ArgumentParser(prog="tune", description="Tune the learning rates of a sweep.")
-    parser.add_argument("file", help="sweep file with a [tune] table, see jobs/sweeps.md")
-    parser.add_argument(
-        "--ranks", type=sweep.positive, help="ranks per case, at most its workers [from the file, else all cores]"
-    )
-    parser.add_argument("--only", default="", metavar="REGEX", help="select cases by their key in FILE.rates.toml")
-    sweep.run_command(parser, tune_sweep, "results/tuning")
+        (case,) = self.file.cases([(self.options, self.file.tune, {"lr": self._rate(index)})])
+        case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
+        case.label = f"{self.key} lr={self._rate(index):g}"
+        table = self.file.table
+        return Task(case, FOLDER / table["name"], table.get("ranks"), table.get("timeout"), record)
 
+    def _start_followers(self, index: int) -> list[Task]:
+        tasks = []
+        for follower in self.followers:
+            follower.start = index
+            tasks += follower.next_tasks()
+        return tasks
 
-def tune_sweep(options, train):
-    file = sweep_file.SweepFile(options.file, train, options.set)
-    owners = file.owners()
-    if not owners:
-        raise Error(f"{options.file} has no learning rate to tune: it needs a [tune] table, and cases without 'lr'")
-    if not os.access(file.tuned_path if file.tuned_path.exists() else file.tuned_path.parent, os.W_OK):
-        raise Error(f"{file.tuned_path} cannot be written: copy the sweep file to a folder of your own")
-    folder = options.results.resolve() / file.table["name"]
-    folder.mkdir(parents=True, exist_ok=True)
-    plan = sweep_file.Sweep(file.table["name"], options.ranks or file.table.get("ranks"), file.table.get("timeout"))
-    runner = sweep.Runner(plan, folder, sweep.Display())
-    runner.catch_signals()
-    failed = 0
-    for owner, choice in owners.items():
-        if owner not in file.tuned() and re.search(options.only, owner):
-            try:
-                Tuner(file, runner).choose(owner, choice)
-            except Interrupted:
-                return runner.display.interrupted(runner.stop)
-            except Error as error:  # continue with the other cases
-                runner.display.keep(f"  {error}")
-                failed += 1
-    chosen = sum(owner in file.tuned() for owner in owners)
-    runner.display.keep(f"{sweep.relative(file.tuned_path.resolve())}: {chosen} of {len(owners)} learning rates")
-    return 1 if failed else 0
+    def _save(self, best: int) -> None:
+        say(f"chose lr {self._rate(best):g} for {self.key}")
+        if self.key in self.file.tuned():  # a concurrent search has finished first
+            return
+        tried = ", ".join(f"{self._rate(index):g}: {score.text}" for index, score in sorted(self.scores.items()))
+        with open(self.file.tuned_path, "a", encoding="utf-8") as rates:
+            if rates.tell() == 0:
+                rates.write("# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.\n")
+            rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}\n')
 
 
-if __name__ == "__main__":
-    main()
+def most_similar(key: str, others: list[str]) -> str:
+    """Returns the key that shares the most values with `key`, and the last on a tie. Seeds do not count."""
+    values = {value for value in key.split() if not value.startswith("seed=")}
+    return max(reversed(others), key=lambda other: len(values.intersection(other.split())))
+
+
+def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
+    """Returns the tasks from which the searches for {key: choice} unfold. Raises Error if the rates cannot be saved.
+
+    A search starts at the rate of the most similar case before it, and waits for that rate. So the rates do not depend
+    on how many searches run side by side. Those of a claim all start in the middle of the grid, because two claims
+    that share a case must find the same rate.
+    """
+    path = file.tuned_path
+    if choices and not os.access(path if path.exists() else path.parent, os.W_OK):
+        raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
+    tuned = file.tuned()
+    searches: dict[str, Search] = {}
+    ready = []
+    for key, choice in choices.items():
+        search = Search(file, key, choice)
+        earlier = [] if "finding" in file.table else [*tuned, *searches]
+        guide = most_similar(key, earlier) if earlier else None
+        if guide in tuned:
+            search.start_at(tuned[guide])
+        if guide in searches:
+            searches[guide].followers.append(search)
+        else:
+            ready.append(search)
+        searches[key] = search
+    return [task for search in ready for task in search.next_tasks()]

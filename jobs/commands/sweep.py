@@ -1,0 +1,126 @@
+"""`skewbench sweep`: a grid of cases."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+
+import click
+
+from skewbench import Error
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.commands import run_options
+from skewbench.jobs.run import slurm, storing, sweeps
+from skewbench.jobs.run.progress import say
+from skewbench.jobs.run.runner import Runner, Settings
+from skewbench.jobs.run.tune import first_trials
+from skewbench.paths import program
+
+
+@click.group()
+def command() -> None:
+    """Run a grid of cases, here or through Slurm.
+
+    \b
+        skewbench sweep run jobs/sweeps/first.toml --jobs 2
+
+    A sweep is a TOML file; jobs/sweeps.md describes it.
+    """
+
+
+@command.command()
+@click.argument("file")
+@run_options.jobs
+@run_options.ranks
+@run_options.only
+@run_options.overrides
+@click.option(
+    "--timeout",
+    type=click.FloatRange(min=0, min_open=True),
+    metavar="SECONDS",
+    help="Time limit per case. [from the file, else none]",
+)
+@click.option(
+    "--again",
+    metavar="all|REGEX",
+    callback=run_options.check_pattern,
+    help="Replace the outdated results of these cases.",
+)
+@run_options.store
+@run_options.dry_run
+def run(
+    file: str,
+    jobs: int,
+    ranks: int | None,
+    only: str,
+    overrides: list[str],
+    timeout: float | None,
+    again: str | None,
+    store: bool,
+    dry_run: bool,
+) -> None:
+    """Run the cases that have no result yet.
+
+    Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
+    does not stop the others; it sets the exit code to 1, and runs again next time.
+    """
+    sweep = sweep_file.read(file, program("train"), overrides)
+    settings = Settings(jobs, ranks, timeout, again="" if again == "all" else again)
+    if store and not dry_run:
+        settings.build = storing.copy_driver()
+    runner = Runner(settings)
+    sweeps.run(runner, sweep, sweeps.select(sweep, only), store, dry_run)
+    if not (dry_run or sweep.brief or runner.is_stopped):
+        say(f"For a table and figures: skewbench report {shlex.quote(file)}")
+    sys.exit(runner.finish())
+
+
+@command.command()
+@click.argument("file")
+@run_options.only
+@run_options.overrides
+def status(file: str, only: str, overrides: list[str]) -> None:
+    """Count the cases by state, and say why some have failed."""
+    sweep = sweep_file.read(file, program("train"), overrides)
+    sweeps.status(sweep, sweeps.select(sweep, only))
+
+
+@command.command()
+@click.argument("file")
+@run_options.jobs
+@run_options.ranks
+@click.option(
+    "--only", default="", metavar="REGEX", callback=run_options.check_pattern, help="Take the rates whose key matches."
+)
+@run_options.overrides
+def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str]) -> None:
+    """Search the learning rates of a sweep with a [tune] table.
+
+    The rates go to NAME.rates.toml beside the file. They do not depend on --jobs.
+    """
+    grid = sweep_file.SweepFile(file, program("train"), overrides)
+    wanted = len(grid.owners())
+    if not wanted:
+        raise Error(f"{file} has no learning rate to tune: it needs a [tune] table, and cases without 'lr'")
+    choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key)}
+    runner = Runner(Settings(jobs, ranks))
+    runner.run(first_trials(grid, choices))
+    say(f"{grid.tuned_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
+    sys.exit(runner.finish())
+
+
+@command.command()
+@click.argument("file")
+@click.option("--cluster", required=True, metavar="FILE", help="The cluster's settings; see jobs/clusters/.")
+@run_options.only
+@run_options.overrides
+@click.option("--dry-run", is_flag=True, help="Print the job scripts and the launch lines, and submit nothing.")
+def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bool) -> None:
+    """Submit the cases that have no result yet to Slurm.
+
+    Cases that are running or queued are skipped, so the same command resumes.
+    """
+    sweep = sweep_file.read(file, program("train"), overrides)
+    sweep.cases = sweeps.select(sweep, only)
+    slurm.submit_sweep(sweep, cluster, dry_run)

@@ -1,0 +1,141 @@
+"""One start of a case: its processes, its log and the processor time that it takes."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+from skewbench.analysis.sweeps import case_state
+from skewbench.jobs.run import launch
+from skewbench.paths import WORK
+
+GRACE = 20.0  # seconds for a last checkpoint
+LOWEST_PRIORITY = 19
+
+
+class Attempt:
+    """A launcher in a session of its own. Its output goes to `log`, between marks that case_state.py reads.
+
+    Errors in writing the log are ignored, so that a full disk fails only what needs the disk.
+    """
+
+    def __init__(self, command: list[str], log: Path, environment: dict[str, str]):
+        self.latest_line = ""
+        self.driver_error = ""
+        self.has_resumed = False
+        self._started = time.monotonic()
+        self._log = open(log, "ab", buffering=0)
+
+        # Launchers that start side by side would race for a shared session folder.
+        own_folder = launch.process_folder("/dev/shm")
+        self._session_folder = tempfile.mkdtemp(dir=own_folder)
+        places = {name: self._session_folder for name in launch.PLACES if environment.get(name) == own_folder}
+        self.process = subprocess.Popen(
+            command,
+            cwd=WORK,
+            env=environment | places,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+        origin = f"pid {self.process.pid} on {socket.gethostname()} in {case_state.pid_space()}"
+        self._mark(f"start {origin}: {shlex.join(command)}")
+        self._reader = threading.Thread(target=self._read_output, daemon=True)
+        self._reader.start()
+
+    @property
+    def seconds(self) -> float:
+        """The wall time since the start."""
+        return time.monotonic() - self._started
+
+    def has_exited(self) -> bool:
+        """Checks the launcher without reaping it, so that core_seconds() can still read its times."""
+        if self.process.returncode is not None:
+            return True
+        return os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+
+    def core_seconds(self) -> float:
+        """Returns the processor time of the launcher and its ranks. Valid until end()."""
+        ticks = 0
+        for member in self._members():
+            with contextlib.suppress(OSError):
+                fields = Path(f"/proc/{member}/stat").read_bytes().rpartition(b")")[2].split()
+                ticks += sum(map(int, fields[11:15]))  # user and system time, its own and its ended children's
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+    def lower_priority(self) -> None:
+        """Lets the processes that exist by now use idle cores only."""
+        for member in self._members():
+            with contextlib.suppress(OSError):
+                for thread in map(int, os.listdir(f"/proc/{member}/task")):
+                    os.setpriority(os.PRIO_PROCESS, thread, LOWEST_PRIORITY)
+                    os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
+                # Linux divides the processor between sessions first. It allows a user ten such writes a second.
+                session = Path(f"/proc/{member}/autogroup")
+                if not session.read_text().endswith(f" {LOWEST_PRIORITY}\n"):
+                    session.write_text(str(LOWEST_PRIORITY))
+
+    def end(self) -> None:
+        """Stops whatever is left of the processes, and reads the rest of their output."""
+        launch.end(self.process)
+        self._reader.join(5)
+        shutil.rmtree(self._session_folder, ignore_errors=True)
+
+    def failure(self) -> str:
+        """Says why an ended attempt left no result."""
+        code = self.process.returncode
+        if code == 0:
+            return "exit code 0, but no result file"
+        if self.driver_error:
+            return self.driver_error.replace("--if-changed ", "--set if-changed=")
+        how = f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
+        return f"{how}: {self.latest_line}".rstrip(": ")
+
+    def close_log(self, mark: str) -> None:
+        """Writes the last mark, which says how the attempt ended."""
+        self._mark(mark)
+        self._log.close()
+
+    def _members(self) -> set[int]:
+        return {self.process.pid, *launch.session_members(self.process.pid)}
+
+    def _mark(self, text: str) -> None:
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        self._write(f"# {now} {text}")
+
+    def _write(self, line: str) -> None:
+        with contextlib.suppress(OSError, ValueError):
+            self._log.write(f"{line}\n".encode(errors="surrogateescape"))
+
+    def _read_output(self) -> None:
+        with self.process.stdout as output:
+            lines = (raw.decode(errors="replace") for raw in output)
+            for line in map(str.rstrip, launch.watch(self.process, lines)):
+                self._write(line)
+                if line.startswith("resuming after step"):
+                    self.has_resumed = True
+                if line.startswith("train: "):
+                    self.driver_error = self.driver_error or line  # later ones say where the other ranks were
+                elif re.search(r"\w", line):
+                    self.latest_line = line
+
+
+def save_checkpoints(attempts: list[Attempt]) -> None:
+    """Asks the attempts to write a checkpoint and exit, and waits until they have or GRACE is over."""
+    for attempt in attempts:
+        if not attempt.has_exited():
+            launch.request_checkpoint(attempt.process)
+    deadline = time.monotonic() + GRACE
+    while time.monotonic() < deadline and not all(attempt.has_exited() for attempt in attempts):
+        time.sleep(0.05)

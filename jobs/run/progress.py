@@ -1,0 +1,72 @@
+"""What the runner prints: a line for each event and, on a terminal, progress bars below them."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import textwrap
+
+from rich.console import Console
+from rich.progress import BarColumn, Progress, TextColumn
+from rich.table import Column
+
+from skewbench.analysis.sweeps.sweep_file import relative
+
+WIDTH = 80
+
+
+def duration(seconds: float) -> str:
+    """Returns a time such as "12 s", "3 min 05 s" or "2 h 10 min"."""
+    minutes, seconds = divmod(round(seconds), 60)
+    hours, minutes = divmod(minutes, 60)
+    if hours:
+        return f"{hours} h {minutes:02} min"
+    if minutes:
+        return f"{minutes} min {seconds:02} s"
+    return f"{seconds} s"
+
+
+def say(text: str) -> None:
+    """Prints a line, wrapped between words. A full disk or a closed pipe does not stop the runner."""
+    lines = textwrap.wrap(relative(text), WIDTH, subsequent_indent="  ", break_on_hyphens=False, break_long_words=False)
+    try:
+        print("\n".join(lines), flush=True)
+    except OSError:
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+class Bars:
+    """A context in which a terminal shows bars below the printed lines. Elsewhere it shows nothing."""
+
+    def __init__(self) -> None:
+        self.visible = sys.stdout.isatty()
+        self._progress = Progress(
+            BarColumn(bar_width=20),
+            TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=True, ratio=1)),
+            console=Console(soft_wrap=True),
+            auto_refresh=False,
+            transient=True,
+            expand=True,
+        )
+
+    def __enter__(self) -> Bars:
+        if self.visible:
+            self._progress.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self.visible:
+            with contextlib.suppress(OSError):  # the terminal has hung up
+                self._progress.stop()
+
+    def show(self, bars: list[tuple[float, str]]) -> None:
+        """Replaces the bars. Each is the fraction that is done, and a text."""
+        for task in self._progress.task_ids[len(bars) :]:
+            self._progress.remove_task(task)
+        with contextlib.suppress(OSError):
+            while len(self._progress.tasks) < len(bars):
+                self._progress.add_task("", total=1)
+            for task, (fraction, text) in zip(self._progress.task_ids, bars):
+                self._progress.update(task, completed=fraction, description=text)
+            self._progress.refresh()
