@@ -72,7 +72,7 @@ def run(
     runner = Runner(settings)
     sweeps.run(runner, sweep, sweeps.select(sweep, only), store, dry_run)
     if not (dry_run or sweep.brief or runner.is_stopped):
-        say(f"For a table and figures: skewbench report {shlex.quote(file)}")
+        click.echo(f"For a table and figures: skewbench report {shlex.quote(file)}")
     sys.exit(runner.finish())
 
 
