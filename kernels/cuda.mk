@@ -2,38 +2,22 @@
 # Those in build/cuda_on_cpu run the same kernels on the CPU (kernels/cuda_on_cpu/rules.mk).
 ON_CPU := $(BUILD)/cuda_on_cpu
 
-## CUDA
-.PHONY: bench-kernels bench-gpu test-gpu cuda-report
-KERNEL_COUNTS = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 --counts $(BUILD)/cuda/counts.json
-bench-kernels: setup ## time host kernels, count the work of CUDA kernels
-	+$(PARALLEL_MAKE) $(BUILD)/bin/bench_kernels $(if $(NVCC),$(ON_CPU)/bin/bench_kernels)
-	$(PAUSING) $(BUILD)/bin/bench_kernels --place host --out $(BUILD)/bench/kernels_host
-	$(if $(NVCC),$(KERNEL_COUNTS) --out $(BUILD)/bench/kernels_counts,echo 'no nvcc: CUDA kernels are not built and not counted')
+REPORT_MISSING_LIBRARIES = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); \
+  $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
 
-REPORT_MISSING_LIBRARIES = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
-bench-gpu: ## time kernels and steps on a GPU; OPTIONS= of gpu_day
-test-gpu: ## all CUDA tests on a GPU; both write results/gpu/
-bench-gpu: private PHASES = kernels,steps,pytorch,ncu
-test-gpu: private PHASES = train,tests,sanitizer
-bench-gpu test-gpu:
-	$(if $(NVCC),python3 -m skewbench.jobs.gpu.gpu_run,echo '$@: there is no nvcc, so there are no CUDA kernels to run' >&2; exit 1)
-	$(REPORT_MISSING_LIBRARIES)
-	+$(PARALLEL_MAKE) $(PROGRAMS) $(if $(filter test-gpu,$@),$(GPU_TESTS))
-	$(PAUSING) python3 -m skewbench.jobs.gpu.gpu_run $(BUILD) --full --minutes 120 --phases $(PHASES) --out results/gpu \
-	  $(if $(TASK_PYTHON),--python $(call quote,$(TASK_PYTHON))) $(OPTIONS)
+.PHONY: cuda-report bench-cuda-on-cpu
 
-cuda-report: setup ## registers, spills and traffic of kernels, without a GPU
+# Prints the registers, spills and traffic of the kernels, without a GPU.
+COUNT_WORK = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 \
+  --counts $(BUILD)/cuda/counts.json
+cuda-report: setup
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
-	$(if $(NVCC),$(KERNEL_COUNTS) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
-	$(PYTHON) -m skewbench.jobs.gpu.cuda_report --build $(BUILD) --json $(BUILD)/cuda/report.json
+	$(if $(NVCC),$(COUNT_WORK) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
+	$(PYTHON) -m skewbench.jobs.gpu.cuda_report --json $(BUILD)/cuda/report.json
 
-.PHONY: bench-cuda-on-cpu
-bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed) ## time translated kernels against plain C++
-	$(if $(NVCC),$(PAUSING) $<,echo 'no nvcc: CUDA kernels are not built')
-
-.PHONY: mutants
-mutants:
-	$(error The mutation tester was removed; 'make test ONLY=kernels' tests the kernels)
+# Times translated kernels against plain C++.
+bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed)
+	$(if $(NVCC),$<,echo 'no nvcc: CUDA kernels are not built')
 
 ifneq ($(NVCC),)
 

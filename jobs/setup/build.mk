@@ -64,7 +64,7 @@ GTEST              := -lgtest_main -lgtest
 
 # --- Sources ---
 
-FILES      := $(sort $(shell find kernels comm partitions bench -name '.*' -prune -o -type f -print))
+FILES      := $(sort $(shell find kernels comm partitions bench \( -name '.*' -o -name __pycache__ \) -prune -o -type f -print))
 SOURCES    := $(filter %.cc %.cu,$(filter-out kernels/cuda_on_cpu/%,$(FILES)))
 MAINS      := $(filter %_main.cc,$(SOURCES))
 CUDA_TESTS := $(filter %_cuda_test.cc %_cuda_mpi_test.cc,$(SOURCES))
@@ -171,14 +171,16 @@ NOT_OF_DRIVER := kernels/cuda_on_cpu/% bench/train/speed/% %_main.cc %_cases.h %
   bench/train/algorithms/formula% $(foreach path,$(FILES),$(if $(findstring test,$(path)),$(path)))
 DRIVER_SOURCES := bench/train/train_main.cc $(filter %.cc %.cu %.h, \
   $(filter kernels/% comm/% partitions/% bench/train/% bench/harness/environment.%,$(filter-out $(NOT_OF_DRIVER),$(FILES))))
-DRIVER_SOURCES += $(filter-out $(NOT_OF_DRIVER) %/runs.py,$(filter bench/python/skewbench/%.py,$(FILES)))
+# Of the Python package, only what serves a PyTorch task counts.
+NOT_OF_TASKS   := %/__init__.py %/__main__.py %/paths.py %/runs.py %_fixture.py
+DRIVER_SOURCES += $(filter-out $(NOT_OF_DRIVER) $(NOT_OF_TASKS),$(filter bench/python/skewbench/%.py,$(FILES)))
 $(BUILD)/obj/driver_sources.o: $(DRIVER_SOURCES)
 	mkdir -p $(@D)
 	{ echo 'extern const char driver_sources[]; const char driver_sources[] ='; sha256sum $^ | sed 's/.*/"&\\n"/'; echo ';'; } | \
 	  $(CXX) -x c++ -c - -o $@
 $(call library,train): $(BUILD)/obj/driver_sources.o
 
--include $(shell find -H $(BUILD) -name venv -prune -o -path $(BUILD:/=)/campaign -prune -o -name '*.d' -type f -print 2>/dev/null)
+-include $(shell find $(addprefix $(BUILD)/,obj units cuda_on_cpu/obj) -name '*.d' -type f 2>/dev/null)
 
 # --- Libraries and programs ---
 
@@ -196,11 +198,6 @@ $(foreach main,$(MAINS),$(eval $(call program,$(call program_of,$(main)),$(main)
 $(foreach test,$(TESTS),$(eval $(call program,$(test:%.cc=$(BUILD)/tests/%),$(test))))
 $(PROGRAMS) $(TEST_PROGRAMS) $(GPU_TESTS):
 	$(call link,$(if $(filter %/stamps/cuda,$^),$(CUDA_LIBS)))
-
-$(BUILD)/bin/prepare: partitions/prepare.sh
-	mkdir -p $(@D)
-	{ cat $<; echo "# $$(realpath --relative-to=$(BUILD) .)"; } >$@
-	chmod +x $@
 
 # Programs look for datasets in ../share/datasets.
 $(PROGRAMS): | $(if $(DEPS),$(BUILD)/share)

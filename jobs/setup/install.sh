@@ -185,30 +185,41 @@ install_missing() {
 # add FILE: installs the packages that FILE pins. A copy of FILE in the environment marks them as complete.
 add() {
   local stamp=$build/venv/$(basename "$1" .txt)
-  [ "${PIP:-}" != no ] && [ -e "$build/venv/pyvenv.cfg" ] && ! cmp -s "$1" "$stamp" || return 0
+  [ "${PIP:-}" != no ] && [ -e "$build/venv/bin/pip" ] && ! cmp -s "$1" "$stamp" || return 0
   say "installing ${1#"$root"/} into $build/venv"
   "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input --no-compile --prefer-binary -r "$1" >>"$log" 2>&1 ||
     stop "pip failed: $(grep -E '^ERROR' "$log" | tail -n1) (log: $log); without a network, PIP=no uses the packages of PYTHON3=PATH"
   cp "$1" "$stamp"
 }
 
-# A complete environment is kept. With PIP=no it is only a script that starts a Python of modules, conda or Spack.
+site_packages() { echo "$build"/venv/lib/python*/site-packages; }
+
+# With PIP=no the environment has no packages of its own. It sees those of a Python from modules, conda or Spack.
+borrow_packages() {
+  local python lines
+  python=$(command -v "${PYTHON3:-python3}") || stop "there is no ${PYTHON3:-python3}"
+  lines=$(PYTHONPATH=$python_path "$python" -c '
+import os, sys, click, h5py, jinja2, matplotlib, numpy, PIL, rich, scipy
+for folder in filter(None, sys.path):
+    print(f"import site; site.addsitedir({os.path.abspath(folder)!a})")' 2>>"$log") || stop "$python: $(tail -n1 "$log")"
+  "$python" -m venv --without-pip "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
+  printf '%s\n' "$lines" >"$(site_packages)/their_packages.pth"
+  touch "$build/venv/requirements"
+}
+
+# A complete environment is kept. skewbench.pth lets it import this clone; Python reads such files in the order of their names.
 make_environment() {
   local python
   if [ ! -e "$build/venv/requirements" ] || ! "$build/venv/bin/python" -c '' 2>/dev/null; then
-    rm -rf "$build/venv"
+    rm -rf "$build/venv" "$build/bin/python"
     if [ "${PIP:-}" = no ]; then
-      python=$(command -v "${PYTHON3:-python3}") || stop "there is no ${PYTHON3:-python3}"
-      PYTHONPATH=$python_path "$python" -c 'import numpy, h5py, matplotlib, PIL' 2>>"$log" || stop "$python: $(tail -n1 "$log")"
-      mkdir -p "$build/venv/bin"
-      printf '#!/usr/bin/env bash\nPYTHONPATH=${PYTHONPATH:+$PYTHONPATH:}%q exec %q "$@"\n' "$python_path" "$(realpath -s "$python")" \
-        >"$build/venv/bin/python"
-      chmod +x "$build/venv/bin/python" && touch "$build/venv/requirements"
+      borrow_packages
     else
       python=$(find_python) || stop "$python"
       "$python" -m venv "$build/venv" >>"$log" 2>&1 || stop "$python -m venv failed: $(tail -n1 "$log")"
     fi
   fi
+  grep -qsxF "$root/bench/python" "$(site_packages)/skewbench.pth" || echo "$root/bench/python" >"$(site_packages)/skewbench.pth"
   add "$here/requirements.txt"
 }
 

@@ -24,7 +24,7 @@ _LEFT_OUT = shutil.ignore_patterns(
     ".*", "__pycache__", "tests", "conftest.py", "*_test.py", "*_fixture.py", "*.cc", "*.h", "*.partial", "*.lock"
 )
 
-# The driver starts the `python` beside it unless SKEWBENCH_PYTHON is set. A wheel cannot know where it will be installed.
+# The driver starts the `python` beside it, unless SKEWBENCH_PYTHON is set.
 _TASK_PYTHON = """#!/bin/sh
 # Starts the interpreter of this package, which is in PREFIX/lib/python3.N/site-packages.
 self=$(readlink -f -- "$0")
@@ -37,7 +37,7 @@ exec python3 "$@"
 
 
 def git_state() -> tuple[str, str]:
-    """Returns the clone's commit, and "yes" or "no" for whether files differ from it. Both are "unknown" without git."""
+    """Returns the commit, and "yes" or "no" for whether files differ from it. Without git both are "unknown"."""
 
     def ask(*words: str) -> str:
         command = ["git", "--no-optional-locks", "--git-dir=.git", *words]

@@ -41,11 +41,11 @@ $(TOOL_TEST_PROGRAMS): $(call object,kernels/device/device_cuda.cc) $(TRANSLATOR
 	$(CXX) $(filter %.o,$^) $(filter %.a,$^) $(GTEST) $(LIBS) -o $@
 tests: $(TOOL_TEST_PROGRAMS)
 
-# A user's program. Its .cu files are always recompiled, since OPTIONS may have changed.
+# `make on-cpu CU="FILES" OPTIONS=` builds a user's program. Its .cu files are always recompiled, since OPTIONS may have changed.
 CU_OBJECTS := $(call object,$(filter %.cu,$(abspath $(CU))))
 ON_CPU_PROGRAM := $(BUILD)/on_cpu/$(basename $(notdir $(firstword $(CU))))
 .PHONY: on-cpu compile-again
-on-cpu: ## build any CUDA program for the CPU: CU="FILES", OPTIONS=
+on-cpu:
 	$(if $(CU),,$(error make on-cpu needs CU="FILE.cu ..."))
 	+$(PARALLEL_MAKE) $(ON_CPU_PROGRAM)
 ifneq ($(CU),)
