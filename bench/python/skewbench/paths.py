@@ -19,6 +19,8 @@ WORK = Path(os.environ.get("SKEWBENCH_WORK") or (ROOT if IN_CLONE else Path.cwd(
 def program(name: str) -> Path:
     """Returns the path of a compiled program, such as "train". Raises Error if it is not built."""
     path = BUILD / "bin" / name
-    if not os.access(path, os.X_OK):
-        raise Error(f"{path} is not built; run `make build`")
-    return path
+    if os.access(path, os.X_OK):
+        return path
+    if name == "bench_kernels" and not IN_CLONE:
+        raise Error("Google Benchmark was missing when skewbench was installed; add it and install skewbench again")
+    raise Error(f"{path} is not built; run `make build`")
