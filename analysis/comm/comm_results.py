@@ -56,3 +56,10 @@ def time_text(seconds):
             break
     value = seconds / size
     return f"{value:.{2 if value < 9.995 else 1 if value < 99.95 else 0}f} {unit}"
+
+
+def median_text(row: dict) -> str:
+    """Formats a row's median time, with a star if there were more ranks than cores. A row without a time shows why."""
+    if row["verdict"] != "PASSED":
+        return row["verdict"]
+    return time_text(row["t_p50_s"]) + ("*" if row["oversubscribed"] else "")

@@ -1,14 +1,10 @@
-"""Training steps in PyTorch, for jobs/measure/bench_pytorch.py: python pytorch_steps.py BATCH cpu|cuda
+"""The training steps of `bench_train --turns`, in PyTorch. The CUDA half has not run on a GPU."""
 
-Reads a network as `bench_train --turns` prints it, and answers with its number of parameters. Every further line is a request,
-"STEPS channels_last|contiguous_format eager|graph fp32|tf32". The answer is the mean time of these steps in seconds: forward, backward
-and update of one batch, with one thread. The CUDA half has not run on a GPU.
-"""
+from __future__ import annotations
 
-import functools
-import json
 import sys
 import time
+from collections.abc import Callable
 
 import torch
 from torch import nn
@@ -29,36 +25,52 @@ MODULES = {
 }
 
 
-class Network(nn.Module):
-    """The layers of bench/train/models/architecture.h. Activation 0 is the images, and layer i writes activation i + 1."""
+class Layer(nn.Module):
+    """A layer of bench/train/models/architecture.h. `input` and `residual` are the numbers of activations."""
 
-    def __init__(self, layers):
+    def __init__(self, kind, input=None, residual=None, relu=False, loss_weight=0, **arguments):
         super().__init__()
-        layers[-1]["loss_weight"] = 1
-        self.wiring = [
-            [layer.pop(key, None) for key in ("kind", "input", "residual", "relu", "loss_weight")] for layer in layers
-        ]
-        self.layers = nn.ModuleList(MODULES[kind](**arguments) for (kind, *_), arguments in zip(self.wiring, layers))
-        self.last_reader = {source: i for i, (_, *sources, _, _) in enumerate(self.wiring) for source in sources}
+        self.kind, self.relu, self.loss_weight = kind, relu, loss_weight
+        self.sources = (input, residual)
+        self.module = MODULES[kind](**arguments)
 
-    def forward(self, images, labels):
-        """The loss. Activations are freed after their last use, as in a network written by hand."""
-        kept, loss = {0: images}, 0
-        for i, (module, (kind, source, residual, relu, loss_weight)) in enumerate(zip(self.layers, self.wiring)):
-            x, other = (kept.pop(at, None) if self.last_reader[at] == i else kept.get(at) for at in (source, residual))
-            if other is None:
-                y = module(x.flatten(1) if kind == "linear" else x)
-            elif kind == "concatenation":
-                y = torch.cat((x, other), 1)
-            else:
-                y = module(x + other) if kind == "relu" else module(x) + other
-            kept[i + 1] = torch.relu_(y) if relu else y
-            if loss_weight:
-                loss += loss_weight * nn.functional.cross_entropy(y, labels)
+    def forward(self, x: torch.Tensor, other: torch.Tensor | None) -> torch.Tensor:
+        if other is None:
+            y = self.module(x.flatten(1) if self.kind == "linear" else x)
+        elif self.kind == "concatenation":
+            y = torch.cat((x, other), 1)
+        elif self.kind == "relu":
+            y = self.module(x + other)
+        else:
+            y = self.module(x) + other
+        return torch.relu_(y) if self.relu else y
+
+
+class Network(nn.Module):
+    """Activation 0 is the images, and layer i writes activation i + 1."""
+
+    def __init__(self, layers: list[dict]):
+        super().__init__()
+        self.layers = nn.ModuleList(Layer(**layer) for layer in layers)
+        self.layers[-1].loss_weight = 1
+        self.last_reader = {source: i for i, layer in enumerate(self.layers) for source in layer.sources}
+
+    def forward(self, images: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
+        """Returns the loss. Activations are freed after their last use, as in a network written by hand."""
+        activations = {0: images}
+        loss = 0
+        for i, layer in enumerate(self.layers):
+            # forward() skips the hooks of a call, which a network written by hand would not have for this wrapper.
+            activations[i + 1] = layer.forward(*(activations.get(source) for source in layer.sources))
+            for source in layer.sources:
+                if self.last_reader[source] == i:
+                    activations.pop(source, None)
+            if layer.loss_weight:
+                loss += layer.loss_weight * nn.functional.cross_entropy(activations[i + 1], labels)
         return loss
 
 
-def captured(step):
+def _captured(step: Callable) -> Callable:
     """Returns a function that replays `step` as a CUDA graph. PyTorch requires the warm-up to run on a side stream."""
     torch.cuda.synchronize()
     with torch.cuda.stream(torch.cuda.Stream()):
@@ -71,38 +83,43 @@ def captured(step):
     return lambda tensors_of=step: graph.replay()  # the graph does not keep its tensors alive
 
 
-def main(batch, device):
+def _set_precision(precision: str) -> None:
+    torch.backends.cudnn.allow_tf32 = precision == "tf32"
+    torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
+
+
+def make_step(description: dict, batch: int, device: str, layout: str, mode: str, precision: str) -> Callable:
+    """Returns a function for the forward pass, backward pass and update of one batch, with one thread."""
     torch.set_num_threads(1)
+    torch.manual_seed(1)
     torch.backends.cudnn.benchmark = True
-    text, wait = input(), torch.cuda.synchronize if device == "cuda" else lambda: None
+    _set_precision(precision)  # a graph keeps the precision of its capture
+    place = "cuda" if device == "cuda" else "cpu"
+    memory_format = getattr(torch, layout)
+    network = Network(description["layers"]).to(place, memory_format=memory_format)
+    parameters = sum(parameter.numel() for parameter in network.parameters())
+    if parameters != description["parameters"]:
+        sys.exit(f"the network has {description['parameters']} parameters here and {parameters} in PyTorch")
+    images = torch.randn(batch, *description["image"]).to(place, memory_format=memory_format)
+    labels = torch.randint(10, (batch,), device=place)
+    optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
 
-    @functools.lru_cache(maxsize=None)
-    def make_step(layout, mode, _precision):  # a graph keeps the precision of its capture
-        torch.manual_seed(1)
-        description, layout = json.loads(text), getattr(torch, layout)
-        network = Network(description["layers"]).to(device, memory_format=layout)
-        images = torch.randn(int(batch), *description["image"]).to(device, memory_format=layout)
-        labels = torch.randint(10, (int(batch),), device=device)
-        optimizer = torch.optim.SGD(network.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
+    def step() -> None:
+        network(images, labels).backward()
+        optimizer.step()
+        optimizer.zero_grad(set_to_none=True)  # a capture must start without gradients
 
-        def step():
-            network(images, labels).backward()
-            optimizer.step()
-            optimizer.zero_grad(set_to_none=True)  # a capture must start without gradients
-
-        return captured(step) if mode == "graph" else step
-
-    print(sum(parameter.numel() for parameter in Network(json.loads(text)["layers"]).parameters()), flush=True)
-    for steps, layout, mode, precision in map(str.split, sys.stdin):
-        torch.backends.cudnn.allow_tf32 = torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
-        step = make_step(layout, mode, precision)
-        wait()
-        start = time.perf_counter()
-        for _ in range(int(steps)):
-            step()
-        wait()
-        print((time.perf_counter() - start) / int(steps), flush=True)
+    return _captured(step) if mode == "graph" else step
 
 
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+def seconds_per_step(step: Callable, device: str, precision: str, steps: int) -> float:
+    """Returns the mean time of some steps."""
+    _set_precision(precision)
+    if device == "cuda":
+        torch.cuda.synchronize()
+    start = time.perf_counter()
+    for _ in range(steps):
+        step()
+    if device == "cuda":
+        torch.cuda.synchronize()
+    return (time.perf_counter() - start) / steps

@@ -1,5 +1,7 @@
 """Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes."""
 
+from __future__ import annotations
+
 import atexit
 import contextlib
 import fcntl
@@ -16,6 +18,8 @@ import tempfile
 import threading
 import time
 import uuid
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
@@ -132,36 +136,38 @@ def _site_forbids_oversubscription():
     return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
 
 
+@dataclass
 class Launcher:
     """An MPI launcher command and its kind, OPENMPI or MPICH."""
 
-    def __init__(self, command, kind):
-        self.command, self.kind = command, kind
+    command: list[str]
+    kind: str | None
 
-    def start(self, program, ranks, bind=True, threads=1):
+    def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
 
         bind=False leaves the ranks to the scheduler: two launchers side by side would both bind to the first cores.
         """
-        line = [*self.command, "-np", str(ranks)]
-        if self.kind == OPENMPI:
-            stated = " ".join(
-                [*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]
-            ).lower()  # keep the user's choices
-            fits = ranks * threads <= cores()
-            if "oversubscribe" not in " ".join(self.command[1:]).lower() and not _site_forbids_oversubscription():
-                line += ["--oversubscribe"]  # ignore slots: a Slurm task with many cores counts as one
-            if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
-                binds = bind and fits and _owns_cpuset()
-                line += ["--map-by", f"slot:PE={threads}"] if binds and threads > 1 else []
-                line += ["--bind-to", "core" if binds else "none"]
-            if not fits and _is_one_host() and "yield_when_idle" not in stated:
-                line += [
-                    "--mca",
-                    "mpi_yield_when_idle",
-                    "1",
-                ]  # Open MPI sees neither taskset nor a quota, and would spin
-        return line + [str(part) for part in program]
+        return [*self.command, "-np", str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
+
+    def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
+        """Returns the options for placing the ranks, except those that the user has chosen."""
+        if self.kind != OPENMPI:
+            return []
+        in_command = " ".join(self.command[1:]).lower()
+        stated = " ".join([in_command, *(name.lower() for name in os.environ if "_MCA_" in name)])
+        fits = ranks * threads <= cores()
+        options = []
+        if "oversubscribe" not in in_command and not _site_forbids_oversubscription():
+            options.append("--oversubscribe")  # ignore slots: a Slurm task with many cores counts as one
+        if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
+            binds = bind and fits and _owns_cpuset()
+            if binds and threads > 1:
+                options += ["--map-by", f"slot:PE={threads}"]
+            options += ["--bind-to", "core" if binds else "none"]
+        if not fits and _is_one_host() and "yield_when_idle" not in stated:
+            options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
+        return options
 
 
 def _candidates(program):
