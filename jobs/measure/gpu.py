@@ -4,42 +4,15 @@ from __future__ import annotations
 
 import re
 import shlex
-import subprocess
-from pathlib import Path
 
 from skewbench import Error
+from skewbench.jobs.gpu import gpu_run
 from skewbench.jobs.measure import train
 from skewbench.jobs.measure.target import RESULTS, Step, Target, option_value
 from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
 
 TIMING_PHASES = "kernels,steps,pytorch,ncu"
-
-
-def revision() -> tuple[str, str]:
-    """Returns the commit and whether files differ from it, "yes" or "no". Both are "unknown" outside a clone."""
-
-    def git(*words: str) -> str:
-        return subprocess.check_output(["git", "--git-dir=.git", *words], cwd=ROOT, text=True, stderr=subprocess.PIPE)
-
-    try:
-        return git("rev-parse", "HEAD").strip(), "yes" if git("status", "--porcelain") else "no"
-    except (OSError, subprocess.CalledProcessError):
-        return "unknown", "unknown"
-
-
-def write_test_list(build: Path) -> None:
-    """Writes BUILD/gpu/tests.txt for gpu_day: one run per line, with the rank count of an MPI test."""
-    lines = []
-    for folder in ("kernels", "comm", "bench"):
-        for source in sorted((ROOT / folder).rglob("*_test.cc"), reverse=True):
-            name = source.relative_to(ROOT).with_suffix("").as_posix()
-            if not name.endswith(("_cuda_test", "_cuda_mpi_test")) or name.startswith("kernels/cuda_on_cpu/"):
-                continue
-            stated = re.search(r"^// ranks: *(\d[\d ]*)$", source.read_text(encoding="utf-8"), re.MULTILINE)
-            lines += [f"{name} {ranks}\n" for ranks in stated[1].split()] if stated else [f"{name}\n"]
-    (build / "gpu").mkdir(exist_ok=True)
-    (build / "gpu/tests.txt").write_text("".join(lines))
 
 
 def run(target: Target, options: list[str]) -> int:
@@ -50,11 +23,11 @@ def run(target: Target, options: list[str]) -> int:
     launcher = launch.find_launcher(target.program("train"))
     phases = option_value(options, "--phases") or TIMING_PHASES
     if re.search("tests|sanitizer", phases) and not target.dry_run:
-        write_test_list(target.build)
+        gpu_run.write_test_list(target.build)
 
     # Tests run side by side, so there are more ranks than cores. gpu_day adds -np.
     mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
-    commit, changed = revision()
+    commit, changed = gpu_run.revision()
     command = [
         "env",
         f"GPU_DAY_BUILD={target.build}",

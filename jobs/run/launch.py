@@ -1,4 +1,7 @@
-"""Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes."""
+"""Starts and stops MPI programs: chooses the launcher, sets up the environment and cleans up child processes.
+
+It needs only the standard library, because make, the bundle's packer and ReFrame's interpreter import it.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +24,15 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from skewbench import Error
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
 
-# Patterns for the output of ldd. MPICH and its derivatives share the name libmpi.so.12.
-_LIBRARIES = ((OPENMPI, r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)"), (MPICH, r"libmpich|libmpi\.so\.12"))
-_BANNERS = ((OPENMPI, r"Open MPI|OpenRTE|Open RTE"), (MPICH, r"HYDRA|MPICH|Intel\(R\) MPI"))
+# Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
+_LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
+_BANNERS = {OPENMPI: r"Open MPI|OpenRTE|Open RTE", MPICH: r"HYDRA|MPICH|Intel\(R\) MPI"}
 _LAUNCHERS = {
     OPENMPI: ("mpirun.openmpi", "mpirun", "mpiexec"),
     MPICH: ("mpirun.mpich", "mpiexec.hydra", "mpirun", "mpiexec"),
@@ -36,15 +40,14 @@ _LAUNCHERS = {
 }
 
 
-def cores():
-    """Counts the physical cores available to this process, given its affinity, its CPU quota and its Slurm allocation.
+def cores() -> int:
+    """Counts the physical cores that this process may use, given its affinity, CPU quota and Slurm allocation.
 
     bench/harness/environment.cc counts the same way for results; launch_test.py compares the two.
     """
-    allocated = [
-        int(count) for count in re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))
-    ]  # "72(x2),36"
-    return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), max(allocated, default=math.inf))))
+    per_node = re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))  # "72(x2),36"
+    allocated = max(map(int, per_node), default=math.inf)
+    return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), allocated)))
 
 
 _COUNT_GPUS = """import ctypes
@@ -53,7 +56,7 @@ driver.cuInit(0) or driver.cuDeviceGetCount(ctypes.byref(count))
 print("GPUs:", count.value)"""
 
 
-def gpus():
+def gpus() -> int:
     """Counts the GPUs that a rank will see. Asks the driver, which unlike nvidia-smi applies CUDA_VISIBLE_DEVICES.
 
     A subprocess does this, because CUDA would keep its threads and device files for the life of this one.
@@ -62,41 +65,52 @@ def gpus():
     return int(found[1]) if found else 0
 
 
-def default_ranks(on_device, threads=1):
+def default_ranks(on_device: bool, threads: int = 1) -> int:
     """One rank per GPU, or on the host per `threads` cores. At least one, which then reports a missing GPU."""
     return max(1, gpus() if on_device else cores() // threads)
 
 
-def _physical_cores(cpus):
-    """The number of cores behind these hardware threads. HWLOC_SYNTHETIC ("pack:1 core:4 pu:2") replaces the machine, as for MPI."""
-    if levels := [int(count) for count in re.findall(r":([1-9]\d*)", os.environ.get("HWLOC_SYNTHETIC", ""))]:
+def _physical_cores(cpus: set[int]) -> int:
+    """Counts the cores behind these hardware threads. HWLOC_SYNTHETIC replaces the machine, as it does for MPI."""
+    synthetic = os.environ.get("HWLOC_SYNTHETIC", "")  # "pack:1 core:4 pu:2"
+    levels = [int(count) for count in re.findall(r":([1-9]\d*)", synthetic)]
+    if levels:
         return len({cpu // levels[-1] for cpu in cpus if cpu < math.prod(levels)})
+    siblings = [Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list") for cpu in cpus]
     try:
-        return len(
-            {Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list").read_text() for cpu in cpus}
-        )
+        return len({path.read_text() for path in siblings})
     except OSError:
         return len(cpus)
 
 
-def cpu_quota(groups="/proc/self/cgroup", mounted="/sys/fs/cgroup"):
+def cpu_quota(groups: str = "/proc/self/cgroup", mounted: str = "/sys/fs/cgroup") -> float:
     """Returns the CPU quota of this process's strictest control group (v1 or v2), or infinity."""
-    quotas = [math.inf]
-    for line in os.fsdecode(Path(groups).read_bytes()).splitlines() if os.path.exists(groups) else []:
-        controllers, place = line.split(":", 2)[1:]
+    if not os.path.exists(groups):
+        return math.inf
+    quota = math.inf
+    for line in os.fsdecode(Path(groups).read_bytes()).splitlines():
+        _, controllers, place = line.split(":", 2)
         if controllers and "cpu" not in controllers.split(","):
             continue
         group = Path(mounted) / controllers / place.lstrip("/")
-        for folder in (group, *group.parents):  # in a container, `place` may be a host path that is only partly mounted
-            for names in (["cpu.max"], ["cpu.cfs_quota_us", "cpu.cfs_period_us"]):
-                with contextlib.suppress(OSError, ValueError):  # no such file, or "max"
-                    quota, period = map(int, " ".join((folder / name).read_text() for name in names).split())
-                    quotas += [quota / period] if quota > 0 else []
-    return min(quotas)
+        # In a container, `place` may be a path of the host that is only partly mounted.
+        quota = min(quota, *map(_group_quota, [group, *group.parents]))
+    return quota
 
 
-def _owns_cpuset():
-    """Checks that this process may use its whole cpuset. Open MPI binds from the cpuset's first core, ignoring taskset and quotas."""
+def _group_quota(group: Path) -> float:
+    for names in (["cpu.max"], ["cpu.cfs_quota_us", "cpu.cfs_period_us"]):
+        with contextlib.suppress(OSError, ValueError):  # no such file, or "max"
+            quota, period = " ".join((group / name).read_text() for name in names).split()
+            if int(quota) > 0:
+                return int(quota) / int(period)
+    return math.inf
+
+
+def _owns_cpuset() -> bool:
+    """Checks that this process may use its whole cpuset. Open MPI binds within that, ignoring taskset and quotas."""
+    if "HWLOC_SYNTHETIC" in os.environ or "HWLOC_XMLFILE" in os.environ:
+        return False
     own = os.sched_getaffinity(0)
     try:
         os.sched_setaffinity(0, range(os.sysconf("SC_NPROCESSORS_CONF")))  # the kernel cuts this down to the cpuset
@@ -104,13 +118,11 @@ def _owns_cpuset():
         os.sched_setaffinity(0, own)
     except OSError:  # a sandbox that forbids binding
         return False
-    return (
-        own == cpuset and cores() == _physical_cores(own) and not {"HWLOC_SYNTHETIC", "HWLOC_XMLFILE"} & set(os.environ)
-    )
+    return own == cpuset and cores() == _physical_cores(own)
 
 
-@functools.lru_cache(maxsize=None)
-def _output(*command):
+@functools.cache
+def _output(*command: str) -> str:
     try:
         done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20)
     except (OSError, subprocess.TimeoutExpired):
@@ -118,17 +130,20 @@ def _output(*command):
     return os.fsdecode(done.stdout)
 
 
-def _which(patterns, text):
-    return next((name for name, pattern in patterns if re.search(pattern, text)), None)
+def _kind(patterns: dict[str, str], text: str) -> str | None:
+    for kind, pattern in patterns.items():
+        if re.search(pattern, text):
+            return kind
+    return None
 
 
-def mpi_library(program):
+def mpi_library(program: str | Path) -> str | None:
     """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
-    return _which(_LIBRARIES, _output("ldd", str(program)))
+    return _kind(_LIBRARIES, _output("ldd", str(program)))
 
 
-def _site_forbids_oversubscription():
-    """Checks Open MPI's settings. If they forbid oversubscription, --oversubscribe is an error even when the ranks fit."""
+def _site_forbids_oversubscription() -> bool:
+    """Checks Open MPI's settings. If they forbid it, --oversubscribe is an error even when the ranks fit."""
     settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
     for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
         with contextlib.suppress(OSError):
@@ -170,37 +185,42 @@ class Launcher:
         return options
 
 
-def _candidates(program):
-    """Launchers to try for `program`. Those installed with its MPI library come first: PATH may begin with another MPI, as in conda."""
+def _candidates(program: str | Path) -> list[str]:
+    """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
     names = _LAUNCHERS[mpi_library(program)]
     linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", _output("ldd", str(program)))
     prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
-    paths = [prefix / "bin" / name for prefix in prefixes for name in names]
-    return [*(path.name if shutil.which(path.name) == str(path) else str(path) for path in paths), *names]
+    candidates = []
+    for prefix in prefixes:
+        for name in names:
+            path = str(prefix / "bin" / name)
+            candidates.append(name if shutil.which(name) == path else path)
+    return [*candidates, *names]
 
 
-def find_launcher(program):
+def find_launcher(program: str | Path) -> Launcher:
     """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
 
-    Raises Error if there is none, or if MPIRUN belongs to another MPI library, which would start independent singletons.
+    Raises Error if there is none, or if MPIRUN belongs to another library, which would start independent singletons.
     """
     library = mpi_library(program)
     wanted = os.environ.get("MPIRUN")
-    for command in [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]:
+    commands = [shlex.split(wanted)] if wanted else [[name] for name in _candidates(program)]
+    for command in commands:
         if not command or not shutil.which(command[0]):
             continue
-        kind = _which(_BANNERS, _output(command[0], "--version"))
-        if library and kind and kind != library:
-            if wanted:
-                raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
-            continue
-        return Launcher(command, kind or library)
+        kind = _kind(_BANNERS, _output(command[0], "--version"))
+        if not library or not kind or kind == library:
+            return Launcher(command, kind or library)
+        if wanted:
+            raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
     if wanted:
         raise Error(f"MPIRUN={wanted} is not a command")
     raise Error(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
 
 
-# The guard reads folder names until its owner is gone. It then ends all processes with the owner's token and removes the folders.
+# The guard reads folder names until the process that started it is gone.
+# It then ends all processes that carry its token, and removes the folders.
 _GUARD = """exec 3<&0; (
 while IFS= read -r folder <&3; do set -- "$@" "$folder"; done
 for signal in TERM CONT 0 0 0 0 0 0 KILL KILL; do
@@ -212,10 +232,11 @@ done
 rm -rf "$@") &"""
 
 
-@functools.lru_cache(maxsize=None)
-def _guard():
+@functools.cache
+def _guard() -> tuple[str, int]:
     """Starts the shell that cleans up after this process, even after SIGKILL. Returns its token and the pipe to it."""
-    token, (reader, writer) = uuid.uuid4().hex, os.pipe()
+    token = uuid.uuid4().hex
+    reader, writer = os.pipe()
     subprocess.run(
         ["sh", "-c", _GUARD, token],
         check=True,
@@ -230,30 +251,28 @@ def _guard():
     return token, writer
 
 
-def temporary_base(*preferred):
-    """The first folder of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises Error if all are full.
+def temporary_base(*preferred: str) -> str:
+    """Returns the first of `preferred`, TMPDIR, /tmp and /var/tmp with 1 GiB free, else the emptiest. Raises Error.
 
-    Open MPI maps up to 16 MiB per rank there and hangs when they do not fit. Its sockets need a short path without spaces or commas.
+    Open MPI maps up to 16 MiB per rank there, and hangs if they do not fit. Its sockets need a short, plain path.
     """
     bases = dict.fromkeys(filter(None, [*preferred, os.environ.get("TMPDIR"), "/tmp", "/var/tmp"]))
-    free = {
-        base: min(shutil.disk_usage(base).free, 1 << 30)
-        for base in bases
-        if re.fullmatch(r"/[\w./-]{1,40}", base, re.ASCII) and os.access(f"{base}/.", os.W_OK)
-    }
+    free = {}
+    for base in bases:
+        if re.fullmatch(r"/[\w./-]{1,40}", base, re.ASCII) and os.access(f"{base}/.", os.W_OK):
+            free[base] = min(shutil.disk_usage(base).free, 1 << 30)
     if max(free.values(), default=0) < 32 << 20:
-        raise Error(
-            f"none of {', '.join(bases)} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks"
-        )
+        tried = ", ".join(bases)
+        raise Error(f"none of {tried} can take 32 MiB of temporary files: set TMPDIR to a short path without blanks")
     return max(free, key=free.get)
 
 
-def _lock_name():
-    """The file in a process folder that its owner keeps locked. It names this boot, since other hosts may not see the lock."""
+def _lock_name() -> str:
+    """Returns the name of a process folder's lock file. It names this boot, since other hosts may not see the lock."""
     return ".owner-" + Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def _lock(folder):
+def _lock(folder: str) -> None:
     """Marks a process folder as in use until this process ends. The file gets its name only once it is locked."""
     descriptor, path = tempfile.mkstemp(dir=folder)
     with contextlib.suppress(OSError):  # a file system without locks
@@ -261,8 +280,8 @@ def _lock(folder):
         os.rename(path, Path(folder, _lock_name()))
 
 
-def _remove_abandoned_folders(base):
-    """Removes this user's process folders whose owner has ended."""
+def _remove_abandoned_folders(base: str) -> None:
+    """Removes this user's process folders whose process has ended."""
     for folder in Path(base).glob("skewbench-*"):
         with contextlib.suppress(OSError):  # it is in use, or no process folder
             if folder.lstat().st_uid == os.geteuid():
@@ -271,11 +290,11 @@ def _remove_abandoned_folders(base):
                     shutil.rmtree(folder)
 
 
-@functools.lru_cache(maxsize=None)
-def process_folder(*preferred):
-    """A folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed.
+@functools.cache
+def process_folder(*preferred: str) -> str:
+    """Returns a folder in temporary_base(*preferred) that is removed when this process ends, even if it is killed.
 
-    If the guard is killed too, as at the end of a container or a batch job, the next process that makes a folder there removes it.
+    If the guard is killed too, as at the end of a container, the next process that makes a folder there removes it.
     """
     _, guard = _guard()
     base = temporary_base(*preferred)
@@ -287,7 +306,7 @@ def process_folder(*preferred):
     return folder
 
 
-def _is_one_host():
+def _is_one_host() -> bool:
     """Returns False if a scheduler or a host list could place ranks on other hosts."""
     if "SLURM_JOB_ID" in os.environ:
         host = os.uname().nodename
@@ -305,77 +324,111 @@ PLACES = (
 )
 
 
-def environment(on_device=False):
-    """Returns an MPI environment that keeps the user's and the cluster's settings. Processes started with it never outlive this one."""
-    values = {}
-    if _is_one_host():
-        if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
-            values["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
-        values["OMPI_MCA_btl"] = (
-            "^tcp,ofi,openib,uct"  # shared memory suffices; probing networks takes a second, and Open MPI 5 warns
-        )
-        values["OMPI_MCA_btl_vader_single_copy_mechanism"] = (
-            "none"  # many containers forbid it, causing a warning per message
-        )
-        if (
-            "SLURM_JOB_ID" in os.environ
-        ):  # else mpirun may ask for a job step, and wait forever for the cores that this step holds
-            values.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
-        if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
-            values["OMPI_MCA_plm"] = "isolated"
-        if not all(name in os.environ for name in PLACES):
-            values.update(dict.fromkeys(PLACES, process_folder("/dev/shm")))
-    elif (base := temporary_base("/dev/shm", "/tmp")) != "/dev/shm":  # other hosts lack this process's folder
-        values.update({name: base for name in PLACES if "backing" in name})
+def _one_host_settings(on_device: bool) -> dict[str, str]:
+    settings = {
+        # Shared memory suffices. Probing networks takes a second, and Open MPI 5 warns.
+        "OMPI_MCA_btl": "^tcp,ofi,openib,uct",
+        # Many containers forbid single copies, which causes a warning per message.
+        "OMPI_MCA_btl_vader_single_copy_mechanism": "none",
+    }
+    if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
+        settings["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
+    if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait for the cores that this step holds
+        settings.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
+    if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
+        settings["OMPI_MCA_plm"] = "isolated"
+    if not all(name in os.environ for name in PLACES):
+        settings.update(dict.fromkeys(PLACES, process_folder("/dev/shm")))
+    return settings
+
+
+def _several_hosts_settings() -> dict[str, str]:
+    base = temporary_base("/dev/shm", "/tmp")  # other hosts lack this process's folder
+    if base == "/dev/shm":
+        return {}
+    return {name: base for name in PLACES if "backing" in name}
+
+
+def environment(on_device: bool = False) -> dict[str, str]:
+    """Returns an MPI environment that keeps the user's settings. Processes started with it never outlive this one."""
+    values = _one_host_settings(on_device) if _is_one_host() else _several_hosts_settings()
     if os.geteuid() == 0:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
-    values.update(os.environ, SKEWBENCH_OWNER=_guard()[0])
-    values.pop(
-        "SLURM_STEP_NUM_TASKS", None
-    )  # in the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four
+    token, _ = _guard()
+    values.update(os.environ, SKEWBENCH_OWNER=token)
+    # In the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four.
+    values.pop("SLURM_STEP_NUM_TASKS", None)
     return values
 
 
-def processes():
-    """Returns {pid: (name, parent, session)} for all live processes."""
+class ProcessEntry(NamedTuple):
+    """What /proc says of a process."""
+
+    name: str
+    parent: int
+    session: int
+
+
+def processes() -> dict[int, ProcessEntry]:
+    """Returns all live processes by their ids."""
     found = {}
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            try:
-                name, _, rest = (entry / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
-            except OSError:
-                continue  # it has just exited
-            state, parent, _, session = rest.split()[:4]
-            if state != "Z":
-                found[int(entry.name)] = name, int(parent), int(session)
+    for path in Path("/proc").iterdir():
+        if not path.name.isdigit():
+            continue
+        try:
+            status = (path / "stat").read_text(errors="replace")
+        except OSError:
+            continue  # it has just exited
+        name, _, fields = status.partition("(")[2].rpartition(")")
+        state, parent, _, session = fields.split()[:4]
+        if state != "Z":
+            found[int(path.name)] = ProcessEntry(name, int(parent), int(session))
     return found
 
 
-_sessions = {}  # {leader: its session and those its launcher opened}; cached because orphans cannot be traced to their parent
+# By leader: its session, and those that its launcher opened. They are kept, because orphans cannot be traced.
+_sessions: dict[int, set[int]] = {}
 
 
-def session_members(leader):
-    """Returns the processes in the session of `leader`. Open MPI gives each rank a process group and MPICH 4.2 a session; both are
-    included. Sessions opened by other programs, such as _guard(), are meant to survive and are excluded."""
-    table, known = processes(), _sessions.setdefault(leader, {leader})
-    launchers = {process for process, (name, *_) in table.items() if name.startswith(("mpi", "hydra"))}
-    while (
-        more := {session for _, parent, session in table.values() if parent in launchers and table[parent][2] in known}
-        - known
-    ):
-        known |= more
-    return [process for process, (*_, session) in table.items() if session in known]
+def session_members(leader: int) -> list[int]:
+    """Returns the processes in the session of `leader`, and in those that MPICH 4.2 opens for its ranks.
+
+    Sessions that other programs open, such as the guard's, are meant to survive and are left out.
+    """
+    table = processes()
+    sessions = _sessions.setdefault(leader, {leader})
+    while True:
+        launchers = set()
+        for pid, entry in table.items():
+            if entry.session in sessions and entry.name.startswith(("mpi", "hydra")):
+                launchers.add(pid)
+        opened = {entry.session for entry in table.values() if entry.parent in launchers}
+        if opened <= sessions:
+            return [pid for pid, entry in table.items() if entry.session in sessions]
+        sessions |= opened
 
 
-def catch_signals(handler=lambda number, _: sys.exit(128 + number)):
+def _exit_on_signal(number: int, _frame: object) -> None:
+    sys.exit(128 + number)
+
+
+def catch_signals(handler: Callable = _exit_on_signal) -> None:
     """Installs `handler` for the signals that ask a job to stop. SIGHUP stays ignored under nohup."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, handler)
 
 
-def request_checkpoint(process, patience=10.0):
-    """Sends SIGUSR1 to a rank of `train` under the launcher `process` as soon as one is ready for it: earlier it would be fatal.
+def _is_rank_that_can_save(pid: int) -> bool:
+    """Checks that a process is the driver, and that it blocks or catches SIGUSR1. Raises OSError."""
+    status = Path(f"/proc/{pid}/status").read_bytes()
+    masks = [int(mask, 16) for mask in re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)]
+    bit = 1 << (signal.SIGUSR1 - 1)
+    return status.startswith(b"Name:\ttrain\n") and any(mask & bit for mask in masks)
+
+
+def request_checkpoint(process: subprocess.Popen, patience: float = 10.0) -> None:
+    """Sends SIGUSR1 to a rank under the launcher `process` as soon as one is ready: earlier it would be fatal.
 
     After `patience` seconds the ranks are taken to be on other hosts, and the launcher forwards the signal.
     """
@@ -383,39 +436,34 @@ def request_checkpoint(process, patience=10.0):
     while process.poll() is None and time.monotonic() < deadline:
         for member in sorted(session_members(process.pid)):
             with contextlib.suppress(OSError):
-                status = Path(f"/proc/{member}/status").read_bytes()
-                masks = re.findall(rb"Sig(?:Blk|Cgt):\s*(\w+)", status)
-                if status.startswith(b"Name:\ttrain\n") and any(
-                    int(mask, 16) >> (signal.SIGUSR1 - 1) & 1 for mask in masks
-                ):
+                if _is_rank_that_can_save(member):
                     os.kill(member, signal.SIGUSR1)
                     return
         time.sleep(0.05)
     process.send_signal(signal.SIGUSR1)
 
 
-def send_signal(number, targets):
+def send_signal(number: int, targets: Iterable[int]) -> None:
     """Sends a signal to those of the processes that still exist."""
     for target in targets:
         with contextlib.suppress(ProcessLookupError):
             os.kill(target, number)
 
 
-def suspend(process):
+def suspend(process: subprocess.Popen) -> None:
     """Suspends `process`, its descendants and this process until SIGCONT. Ctrl-Z does not reach other sessions."""
     members = session_members(process.pid)
     send_signal(signal.SIGSTOP, [*members, os.getpid()])
     send_signal(signal.SIGCONT, members)
 
 
-_TIMEOUT_REPORT = re.compile(
-    r"(\w+): (a )?rank .*: timed out$"
-)  # of comm/exchange/watchdog.cc; jobs/run/slurm_job.sh looks for it too
+# The message of comm/exchange/watchdog.cc. slurm_job.sh looks for it too.
+_TIMEOUT_REPORT = re.compile(r"(\w+): (a )?rank .*: timed out$")
 _SECONDS_TO_EXIT = 10
 
 
-def watch(process, lines):
-    """Yields `lines`, the error output of the launcher `process`. Kills the launcher if it outlasts a rank's timeout by 10 s.
+def watch(process: subprocess.Popen, lines: Iterable[str]) -> Iterator[str]:
+    """Yields `lines`, the error output of the launcher `process`, and kills it 10 s after a rank has timed out.
 
     Open MPI's launcher waits for all hosts to confirm the end of a run, even for one that is cut off.
     """
@@ -436,10 +484,11 @@ def watch(process, lines):
             timer.start()
         yield line
     if killed.is_set():
-        yield f"{program}: the launcher was still waiting {_SECONDS_TO_EXIT} s after the timeout; a host may be cut off\n"
+        waiting = f"the launcher was still waiting {_SECONDS_TO_EXIT} s after the timeout"
+        yield f"{program}: {waiting}; a host may be cut off\n"
 
 
-def run(command, quiet=False, on_device=False):
+def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
     sys.stdout.flush()
     process = subprocess.Popen(
@@ -462,27 +511,34 @@ def run(command, quiet=False, on_device=False):
     return code if code >= 0 else 128 - code
 
 
-def termination_target(leader):
-    """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`. A terminated Open MPI 5 launcher
-    gives its ranks 0.3 s and drops their output. If a rank exits first, versions 4 and 5 forward the output of the others."""
-    for process, (_, parent, _) in processes().items():
+def termination_target(leader: int) -> int:
+    """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`.
+
+    A terminated launcher of Open MPI 5 drops the ranks' output. If a rank exits first, it forwards that of the others.
+    """
+    for pid, entry in processes().items():
         with contextlib.suppress(OSError):
-            if parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{process}/environ").read_bytes():
-                return process
+            if entry.parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{pid}/environ").read_bytes():
+                return pid
     return leader
 
 
-def end(process, grace=5.0):
-    """Stops a process started with start_new_session=True, and its descendants: SIGTERM, then SIGKILL after `grace` seconds."""
-    for number, wait in ((signal.SIGTERM, grace), (signal.SIGKILL, 5.0)):
-        targets = (
-            [termination_target(process.pid)]
-            if number == signal.SIGTERM and process.poll() is None
-            else session_members(process.pid)
-        )
-        send_signal(number, targets)
-        deadline = time.monotonic() + wait
-        while time.monotonic() < deadline:
-            if process.poll() is not None and not session_members(process.pid):
-                return
-            time.sleep(0.05)
+def _has_ended(process: subprocess.Popen, seconds: float) -> bool:
+    """Waits up to `seconds` for a process and its descendants to end."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        if process.poll() is not None and not session_members(process.pid):
+            return True
+        time.sleep(0.05)
+    return False
+
+
+def end(process: subprocess.Popen, grace: float = 5.0) -> None:
+    """Stops a process that leads a session, and its descendants: SIGTERM, then SIGKILL after `grace` seconds."""
+    if process.poll() is None:
+        send_signal(signal.SIGTERM, [termination_target(process.pid)])
+    else:
+        send_signal(signal.SIGTERM, session_members(process.pid))
+    if not _has_ended(process, grace):
+        send_signal(signal.SIGKILL, session_members(process.pid))
+        _has_ended(process, 5.0)
