@@ -23,7 +23,7 @@ def over_the_run(grid, case, label, look):
     x, x_label = (
         (run.seconds("virtual"), "virtual time (s)") if grid.clock == "virtual" else (run.rows["epoch"], "epochs")
     )
-    shown = {run.sentences[name]: values for name, values in run.recorded.items() if name != CLOCK}
+    shown = {run.descriptions[name]: values for name, values in run.recorded.items() if name != CLOCK}
     payload = run.rows["payload_bytes"] / 1e6
     if run.payload_up_and_down() is None:
         shown["payload sent by a worker (MB)"] = payload

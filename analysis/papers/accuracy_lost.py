@@ -17,7 +17,7 @@ from skewbench import Error
 from skewbench.analysis.papers import claims
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.paths import ROOT
 
 SWEEP = ROOT / "jobs/sweeps/accuracy_lost.toml"
@@ -48,24 +48,25 @@ class Setting:
         return {seed: claims.number_of(run, metric) for seed, run in self.runs.items()}
 
 
-def read(path=SWEEP, lines=stored.PATH):
+def read(path=SWEEP):
     """Returns the Settings of a sweep with their runs from a CSV. Raises Error if a learning rate is not tuned."""
-    table, rates = sweep_file.load(path), path.with_suffix(".rates.toml")
+    file = sweep_file.load(path)
+    table, rates = file.content, file.rates_path
     text = rates.read_text(encoding="utf-8") if rates.exists() else ""
     tuned = {
         owner: (rate, float(score))
         for owner, rate, score in re.findall(r'(?m)^"(.*)" = (\S+) +#.* \2: ([\d.]+) %', text)
     }
     similar, settings = collections.defaultdict(list), {}
-    for case in stored.cases(lines).values():
+    for case in stored.outcomes().values():
         similar[case.options["algorithm"], case.options["skew"], int(case.options["seed"])].append(case)
     for choice in (choice for grid in table["grid"] for choice in sweep_file.combinations(grid)):
-        if (owner := sweep_file.owner_of(choice, table["tune"])) not in tuned:
-            raise Error(f"{sweep_file.relative(rates)} has no tuned rate for {owner}; run make campaign")
+        if (owner := file.rate_key(choice)) not in tuned:
+            raise Error(f"{rates} has no tuned rate for {owner}; run make campaign")
         options = table["defaults"] | choice | {"lr": tuned[owner][0]}
         setting = settings.setdefault(owner, Setting(options, tuned[owner][1]))
         for case in similar[options["algorithm"], options["skew"], options["seed"]]:
-            if sweep_cases.states_case(options, case):
+            if case.is_stated_by(options):
                 setting.runs[options["seed"]] = case.run
     return list(settings.values())
 

@@ -330,4 +330,4 @@ def load(paths, cases_of):
 
 def recorded(results, train=None):
     """Returns stored.cases() of the campaign and of claims.csv, in which a rerun replaces the earlier line."""
-    return stored.cases(results / "campaign/runs.csv", train) | stored.cases(results / CSV, latest=True)
+    return stored.outcomes()

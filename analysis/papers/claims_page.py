@@ -8,7 +8,7 @@ import sys
 
 from skewbench import Error
 from skewbench.analysis.papers import claims
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.paths import ROOT
 
 
@@ -17,10 +17,10 @@ def stated_cases(path, lines):
     similar, cases = collections.defaultdict(list), {}
     for line in lines.values():
         similar[line.options["algorithm"], line.options["seed"]].append(line)
-    for options in sweep_file.stated_cases(path):
+    for options in sweep_file.load(path).stated_cases():
         config = {name: str(value) for name, value in options.items()}
         candidates = similar[config.get("algorithm"), config.get("seed")]
-        line = next((line for line in candidates if sweep_cases.states_case(options, line)), None)
+        line = next((line for line in candidates if line.is_stated_by(options)), None)
         case = sweep_file.Case(
             line.name if line else str(options), options, line.options if line else config, stem="unused"
         )

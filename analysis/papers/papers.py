@@ -8,7 +8,8 @@ import string
 from skewbench.analysis import gpu_model
 from skewbench.analysis.papers import costs, published
 from skewbench.analysis.report import layout
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.sweeps import sweep_file
 
 GPU = "A100"
 COUNTS, TIMES = ((1e9, "G"), (1e6, "M"), (1e3, "k")), ((3600, "h"), (60, "min"), (1, "s"))

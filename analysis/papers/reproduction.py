@@ -177,7 +177,7 @@ class Comparison:
         for rate in filter(own.get, self.rates):
             for seed, case in sorted({int(case.options["seed"]): case for case in own[rate]}.items()):
                 where = (
-                    f"make rerun LINE={case.run.line}" if isinstance(case.run, stored.LineRun) else case.run.path.name
+                    f"skewbench rerun {case.run.id}" if isinstance(case.run, stored.StoredRun) else case.run.path.name
                 )
                 rows.append([rate, seed, case.options["lr"], f"{outcomes[rate].values.get(seed, math.nan):.5g}", where])
             notes.append(f"ours, {rate} rate: " + "; ".join(filter(None, outcomes[rate].texts()[:3])))

@@ -120,7 +120,7 @@ def main(arguments=None):
     parser.add_argument("figure", choices=FIGURES, help="the number of the figure in the paper")
     options = parser.parse_args(arguments)
     try:
-        cases = list(stored.cases(RUNS).values())
+        cases = list(stored.outcomes("scadles-streams").values())
         block = FIGURES[options.figure]([case.run for case in cases])
     except (LookupError, Error) as error:
         print(f"scadles_streams: {error}", file=sys.stderr)

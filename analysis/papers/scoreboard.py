@@ -136,8 +136,8 @@ def _explain_undecided(results):
 def _repeats(lines):
     """Returns a note on the cases that have several lines, or no note."""
     same = [
-        all(stored.same_digits(first, other) for other in others)
-        for first, *others in _grouped(lines, lambda line: line["case"]).values()
+        all(not stored.differences(first, other) for other in others)
+        for first, *others in _grouped(lines, lambda line: line.case).values()
         if others
     ]
     note = f"the campaign ran a sample of {len(same)} cases again, also with later revisions: {sum(same)} have the same digits"
@@ -147,15 +147,15 @@ def _repeats(lines):
 class Scoreboard:
     """The Results of all tables, from a CSV of campaign lines. Raises Error."""
 
-    def __init__(self, path=stored.PATH):
-        lines, self.tables = stored.cases(path), list(map(published.load_table, published.table_names()))
+    def __init__(self):
+        lines, self.tables = stored.outcomes(), list(map(published.load_table, published.table_names()))
         self.comparisons = {
             table.name: reproduction.Comparison(table, list(reproduction.lines_for(table, lines).values()))
             for table in self.tables
             if not table.repeats
         }
         self.results = [result for comparison in self.comparisons.values() for result in results_of(comparison)]
-        self.repeats = _repeats(stored.read(path))
+        self.repeats = _repeats(stored.runs())
         self.run = [result for result in self.results if result.outcomes]
 
     def _missing_runs(self):

@@ -7,9 +7,8 @@ import csv
 import os
 import sys
 
-from skewbench.analysis.runs import results_file
+from skewbench.analysis.runs import results_file, sweep_cases
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE
-from skewbench.analysis.sweeps import sweep_cases
 
 
 def write_csv(cases, path):

@@ -14,8 +14,7 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.analysis.papers import published, reproduction
 from skewbench.analysis.report import layout, result_table, speed_up
-from skewbench.analysis.runs import stored
-from skewbench.analysis.sweeps import sweep_cases
+from skewbench.analysis.runs import stored, sweep_cases
 
 OUTDATED = "‡"
 STANDARD_TARGET = 80.0
@@ -52,7 +51,7 @@ def main(arguments=None):
     render = layout.as_markdown if options.markdown else layout.as_text
     try:
         if options.table:
-            blocks = [published_block(options.table, train=sweep_cases.TRAIN, lines=stored.PATH, cell=options.cell)]
+            blocks = [published_block(options.table, train=True, lines=True, cell=options.cell)]
             lines = []
         else:
             sweep = load(options)
@@ -111,7 +110,7 @@ def load(options, folder="."):
     return (
         sweep_cases.load_sweep(options.sweep)
         if options.sweep
-        else sweep_cases.load_runs(options.runs, folder, sweep_cases.TRAIN)
+        else sweep_cases.load_runs(options.runs, folder, check_build=True)
     )
 
 
@@ -124,7 +123,7 @@ def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None, cell=No
         cases += sweep.cases
         skipped += sweep.notes
     if lines:
-        cases = stored.merge(cases, reproduction.lines_for(table, stored.cases(lines, train)))
+        cases = stored.merge(cases, reproduction.lines_for(table, stored.outcomes(name)))
     comparison = reproduction.Comparison(table, cases)
     block = comparison.cell_block(cell) if cell else comparison.block()
     block.notes += skipped

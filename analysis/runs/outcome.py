@@ -1,14 +1,19 @@
 """The outcome of a case: its state, and its run if there is one."""
 
-from dataclasses import dataclass
+from __future__ import annotations
 
-from skewbench.analysis.sweeps import sweep_file
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from skewbench.analysis.sweeps.case import full_name, stated_skew
+
+if TYPE_CHECKING:
+    from skewbench.analysis.runs.results_file import Run
 
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
-LATER_OPTIONS = {"all-reduce": "fixed_order"}  # what the runs of older drivers did, which lack these options
-SUBOPTIMALITY = (
-    0.5e-6  # above the lowest loss: 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours
-)
+# The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
+SUBOPTIMALITY = 0.5e-6
 # Ordered worst first. The verdict column shows the worst state in its row.
 STATES = (
     "DIVERGED",
@@ -26,35 +31,63 @@ STATES = (
 
 @dataclass
 class Outcome:
-    """The outcome of one case, with its run if a file is readable. `state` is one of STATES or another verdict."""
+    """The outcome of one case, with its run if a file is readable."""
 
-    options: dict
-    case: str
-    state: str
-    run: object = None
+    options: dict  # every option as text
+    case: str  # the case string
+    state: str  # one of STATES, or another verdict of the driver
+    run: Run | None = None
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
 
     def __post_init__(self):
-        self.options = LATER_OPTIONS | self.options
+        self.options = dict(self.options)
         if "skew" in self.options:  # the seeds of a published split share a column
-            self.options = {**self.options, "skew": sweep_file.stated_skew(self.options)}
+            self.options["skew"] = stated_skew(self.options)
 
     @property
-    def name(self):
+    def name(self) -> str:
         """The case string followed by its variant."""
-        return sweep_file.full_name(self.case, self.options)
+        return full_name(self.case, self.options)
 
     @property
-    def complete(self):
+    def complete(self) -> bool:
         return self.run is not None and self.run.state == "complete"
 
     @property
-    def finished(self):
+    def finished(self) -> bool:
         return self.complete and self.run.evaluations > 0
 
-    def numbers(self, metric, last=1):
-        """Returns the mean accuracy in percent over up to `last` evaluations, or None if there are none. NaN propagates."""
+    def numbers(self, metric: str, last: int = 1) -> float | None:
+        """Returns the mean accuracy in % over up to `last` evaluations, or None without any. NaN propagates."""
         if self.run is None or self.run.evaluations == 0:
             return None
         return self.run.at_the_end(self.run.accuracy_percent(metric), last)
+
+    def is_stated_by(self, options: dict) -> bool:
+        """Returns whether a sweep's options describe this case, without asking the driver.
+
+        Only the driver knows the defaults, so the sweep must state the main options and all that the case string names.
+        """
+        if not all(same_value(self.options.get(name), str(value)) for name, value in options.items()):
+            return False
+        needed = {"dataset", "algorithm", "topology", "workers", *re.findall(r"/([a-z-]+)=", self.case)}
+        return needed <= options.keys()
+
+
+def same_value(left: str | None, right: str | None) -> bool:
+    """Compares two values of an option: numbers as numbers (0.10 equals 0.1), and tasks by task_name()."""
+    if left is None or right is None or left == right:
+        return left == right
+    both_have_hashes = "@" in left and "@" in right
+    if ".py" in left and not both_have_hashes:
+        return task_name(left) == task_name(right)
+    try:
+        return float(left) == float(right)
+    except ValueError:
+        return False
+
+
+def task_name(text: str) -> str:
+    """Returns a PyTorch task with its arguments, without the folder of a sweep file and the hash of a result."""
+    return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)

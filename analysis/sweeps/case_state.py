@@ -8,6 +8,9 @@ INTERRUPTED  it started but did not finish: it was killed or reached its time li
 MISSING      it has never started
 """
 
+from __future__ import annotations
+
+import collections
 import contextlib
 import datetime
 import functools
@@ -17,211 +20,226 @@ import statistics
 import subprocess
 import time
 from pathlib import Path
+from typing import NamedTuple
 
-from skewbench.analysis.sweeps import file_names
+from skewbench import paths
+from skewbench.analysis.sweeps import driver, file_names
+from skewbench.analysis.sweeps.case import Case
 
-# A killed process may have left a partial line in front of a mark.
+# The runner and slurm_job.sh write these marks. A killed process may have left a partial line in front of one.
 LOG_MARK = re.compile(
-    r".*?# (?P<at>\S+) (?:start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?: in (?P<pid_space>[\w-]*))?"
-    r"(?:, job (?P<job>\w+))?: .*"
-    r"|failed: (?P<failed>.*)|interrupted|exit (?P<exit>\d+)\b.*)$"
+    r".*?# (?P<at>\S+) (?:"
+    r"start pid (?P<pid>\d+) on (?P<host>[^\s:,]+)(?: in (?P<pid_space>[\w-]*))?(?:, job (?P<job>\w+))?: .*"
+    r"|failed: (?P<failed>.*)"
+    r"|interrupted"
+    r"|exit (?P<exit>\d+)\b.*"
+    r")$"
 )
 STATES = ("COMPLETE", "RUNNING", "QUEUED", "INTERRUPTED", "FAILED", "MISSING")
 DUE = ("MISSING", "FAILED", "INTERRUPTED")  # a runner starts the cases in these states
-SILENCE = (
-    60.0  # seconds without a heartbeat after which a writer on another host or in another container counts as dead
-)
+SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
 CHECKPOINT = 42  # exit code of a program that was asked to save its state and end
 
 
-def sentence(lines):
-    """Extracts the reason for a failure from a program's output: the driver's first message, or else the last line of text."""
-    own = (line for line in lines if line.startswith("train: "))
-    return next(own, next((line for line in reversed(lines) if re.search(r"\w", line)), ""))
+class Status(NamedTuple):
+    state: str  # one of STATES
+    reason: str
 
 
-def slurm_queue(folder):
-    """Returns {stem: (job, Slurm state)} for the queued and running cases of a results folder, or None if squeue fails."""
-    if not (Path(folder) / "slurm").is_dir():
+class Job(NamedTuple):
+    id: str  # ARRAY_TASK
+    state: str  # as squeue prints it
+
+
+def slurm_queue(folder: Path) -> dict[str, Job] | None:
+    """Returns {stem: Job} for the queued and running cases of a results folder, or None if squeue fails."""
+    scripts = Path(folder).resolve() / "slurm"
+    if not scripts.is_dir():
         return {}
-    unfiltered = {
-        name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")
-    }  # they would hide jobs
+    # The user's SQUEUE_ variables could hide jobs.
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("SQUEUE_")}
+    command = ["squeue", "--me", "--array", "--noheader", "--format=%F_%K|%T|%o"]
     try:
-        asked = subprocess.run(
-            ["squeue", "--me", "--array", "--noheader", "--format=%F_%K|%T|%o"],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-            timeout=60,
-            check=True,
-            env=unfiltered,
-        )
+        listing = subprocess.check_output(command, stderr=subprocess.DEVNULL, text=True, timeout=60, env=environment)
     except (OSError, subprocess.SubprocessError):
         return None
-    found = {}
-    for line in asked.stdout.splitlines():
+    queue = {}
+    for line in listing.splitlines():
         job, state, script = line.split("|", 2)
-        script = Path(script)
-        if script.parent == Path(folder).resolve() / "slurm":
-            failed = _text(script.with_name(f"{job}.failed")).split()  # failed cases of a job that is still running
-            cases = submitted(script).get(job.rpartition("_")[2], {})
-            found.update({stem: (job, state) for number, stem in cases.items() if str(number) not in failed})
-    return found
+        if Path(script).parent != scripts:
+            continue
+        failed = _text(scripts / f"{job}.failed").split()  # a job goes on after a failed case
+        task = job.rpartition("_")[2]
+        for number, stem in submitted(Path(script)).get(task, {}).items():
+            if str(number) not in failed:
+                queue[stem] = Job(job, state)
+    return queue
 
 
-def _text(path):
-    try:
-        return path.read_text(encoding="utf-8", errors="replace")
-    except OSError:
-        return ""
-
-
-@functools.lru_cache(maxsize=None)
-def submitted(script):
-    """The cases of a job script N.sh: {task of the array: {line number in N.txt: stem}}."""
+@functools.cache
+def submitted(script: Path) -> dict[str, dict[int, str]]:
+    """Returns the cases of a job script N.sh as {task of the array: {line number in N.txt: stem}}."""
     stated = re.search(r"^per_job=(\d+)", _text(script), re.MULTILINE)
-    per_job, tasks = int(stated[1]) if stated else 1, {}
-    for index, line in enumerate(_text(script.with_suffix(".txt")).splitlines()):
-        tasks.setdefault(str(index // per_job + 1), {})[index + 1] = (
-            line.rstrip("'").rpartition("/")[2].removesuffix(".h5")
-        )
+    per_job = int(stated[1]) if stated else 1
+    tasks = {}
+    for index, command in enumerate(_text(script.with_suffix(".txt")).splitlines()):
+        result_file = command.rstrip("'").rpartition("/")[2]
+        task = str(index // per_job + 1)
+        tasks.setdefault(task, {})[index + 1] = result_file.removesuffix(".h5")
     return tasks
 
 
-def pid_space():
-    """The scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc."""
+def pid_space() -> str:
+    """Returns the scope in which this process's pid is valid: "BOOT_ID-PID_NAMESPACE". Empty without /proc."""
     try:
-        return f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}-{os.stat('/proc/self/ns/pid').st_ino}"
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+        return f"{boot_id}-{os.stat('/proc/self/ns/pid').st_ino}"
     except OSError:
         return ""
 
 
-def writer_may_live(running, space, pid, started):
-    """True if process `pid` of the pid space `space`, started by `started` (ISO 8601, UTC), may still write the file `running`.
+def writer_may_live(running: Path, space: str, pid: int, started: str) -> bool:
+    """Returns whether a process that had started by `started` (ISO 8601) may still write the file `running`.
 
-    The rule is that of kernels/base/liveness.h: the pid decides in our own pid space, the file's modification time elsewhere.
+    The rule is that of kernels/base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
     """
-    if not space or space != pid_space() or pid <= 0:
-        try:
-            return time.time() - Path(running).stat().st_mtime <= SILENCE
-        except OSError:
-            return False
+    if space and space == pid_space() and pid > 0:
+        return _process_may_live(pid, started)
+    try:
+        return time.time() - Path(running).stat().st_mtime <= SILENCE
+    except OSError:
+        return False
+
+
+def _process_may_live(pid: int, started: str) -> bool:
     try:
         with contextlib.suppress(PermissionError):  # another user's process, which /proc may hide
             os.kill(pid, 0)
-        if os.readlink("/proc/self") != str(os.getpid()):  # /proc of another namespace
+        if os.readlink("/proc/self") != str(os.getpid()):  # the /proc of another namespace
             return True
         state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        boot = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
-        claimed = datetime.datetime.fromisoformat(started.replace("Z", "+00:00")).timestamp()
+        booted = float(re.search(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[1])
+        claimed = _unix_time(started)
     except (ProcessLookupError, OverflowError):
         return False
     except (OSError, ValueError, TypeError):
         return True
     if state in "ZX":  # a zombie
         return False
-    began = boot + float(fields[18]) / os.sysconf("SC_CLK_TCK")
+    began = booted + float(fields[18]) / os.sysconf("SC_CLK_TCK")
     return began <= claimed + 2  # a younger process has reused the pid; both clocks count whole seconds
 
 
 class Folder:
     """A snapshot of a results folder. File names are read once, and logs only when needed."""
 
-    def __init__(self, folder):
+    def __init__(self, folder: Path):
         self.folder = Path(folder)
         queue = slurm_queue(folder)  # first, so that a case that leaves the queue meanwhile is seen with its result
-        self.queue, self.knows_jobs = queue or {}, queue is not None
+        self.knows_jobs = queue is not None
+        self.queue = queue or {}
         try:
-            self.names = {entry.name: entry for entry in os.scandir(folder)}
+            self.names = set(os.listdir(folder))
         except OSError:  # nothing has run yet, or the path is a single file
-            self.names = {}
+            self.names = set()
 
-    @functools.cached_property
-    def _stems(self):
-        """{a stem, or its digits: [(priority, stem)]}. A result comes first, then a job in the queue, an unfinished run, a log."""
-        files = filter(None, map(file_names.FILE.fullmatch, self.names))
-        known = [({"h5": 0, "log": 3}.get(file["kind"], 2), file["stem"]) for file in files] + [
-            (1, stem) for stem in self.queue
-        ]
-        stems = {}
-        for priority, stem in known:
-            for key in (stem, stem.rpartition("-")[2]):
-                stems.setdefault(key, []).append((priority, stem))
-        return stems
-
-    def find(self, case):
-        """Returns the stem of a sweep_file.Case. A case that has files or a job under another name takes that name."""
-        keys = case.stem if case.shares_digits else file_names.digits(case.name), file_names.long_stem(case.name)
-        if found := [entry for key in keys for entry in self._stems.get(key, ())]:
-            case.stem = min(found)[1]
+    def find(self, case: Case) -> str:
+        """Returns a case's stem. A case that has files or a job under other words takes their stem."""
+        stems = self._stems_by_id.get(case.id)
+        if stems and not case.shares_id:
+            case.stem = min(stems)[1]
         return case.stem
 
-    def state(self, stem):
-        """Returns (state, reason) for the case with this file stem."""
+    def state(self, stem: str) -> Status:
+        """Returns the state of the case with this stem, and the reason for it."""
         if f"{stem}.h5" in self.names:
-            return "COMPLETE", ""
-        job, queued = self.queue.get(stem, ("", ""))
-        if queued in ("RUNNING", "COMPLETING"):
-            return "RUNNING", f"job {job}"
-        if queued:
-            return "QUEUED", f"job {job}"
-        return self._from_log(self.folder / f"{stem}.log")
+            return Status("COMPLETE", "")
+        job = self.queue.get(stem)
+        if job is None:
+            return self._state_in_log(stem)
+        if job.state in ("RUNNING", "COMPLETING"):
+            return Status("RUNNING", f"job {job.id}")
+        return Status("QUEUED", f"job {job.id}")
 
-    def _from_log(self, path):
-        lines = self._log(path)
-        number, mark = next(
-            ((number, found) for number, line in reversed([*enumerate(lines)]) if (found := LOG_MARK.match(line))),
-            (0, None),
-        )
-        if mark is None:
-            return "MISSING", "no result file"
-        if mark["failed"]:
-            return "FAILED", f"{mark['failed']}; log: {path}"
-        if mark["exit"] == "0":
-            return "FAILED", f"exit code 0, but no result file; log: {path}"
-        if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
-            start = next(first for first in range(number, -1, -1) if " start pid " in lines[first] or first == 0)
-            return "FAILED", f"{sentence(lines[start + 1 : number]) or 'exit code ' + mark['exit']}; log: {path}"
-        left_queue = mark["job"] and self.knows_jobs
-        locks = (
-            path.with_suffix(suffix) for suffix in (".running.txt", ".running.h5")
-        )  # older drivers write the latter
-        if (
-            mark["pid"]
-            and not left_queue
-            and any(writer_may_live(lock, mark["pid_space"], int(mark["pid"]), mark["at"]) for lock in locks)
-        ):
-            return "RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}"
-        return "INTERRUPTED", self._slurm_message(mark["job"]) or f"log: {path}"
-
-    def _log(self, path):
-        return _text(path).splitlines() if path.name in self.names else []
-
-    def _started(self, stem):
-        """Returns the Unix time of a case's latest start, or None if it is not logged."""
-        starts = [
-            mark["at"]
-            for line in self._log(self.folder / f"{stem}.log")
-            if (mark := LOG_MARK.match(line)) and mark["pid"]
-        ]
-        return datetime.datetime.fromisoformat(starts[-1].replace("Z", "+00:00")).timestamp() if starts else None
-
-    def seconds_left(self, found):
-        """Estimates the remaining seconds for {stem: state} from the latest results and the current number of parallel runs.
-        Returns None before the first result."""
-        ended = sorted(
-            (self.names[f"{stem}.h5"].stat().st_mtime, stem) for stem, state in found.items() if state == "COMPLETE"
-        )[-20:]
-        took = [end - start for end, stem in ended if (start := self._started(stem))]
-        if not took:
+    def seconds_left(self, states: dict[str, str]) -> float | None:
+        """Estimates the time that {stem: state} still needs, from the latest results. None before the first."""
+        complete = [stem for stem, state in states.items() if state == "COMPLETE"]
+        ends = sorted(((self.folder / f"{stem}.h5").stat().st_mtime, stem) for stem in complete)
+        durations = [end - self._started(stem) for end, stem in ends[-20:] if self._started(stem)]
+        if not durations:
             return None
-        case, now = statistics.median(took), time.time()
-        running = [stem for stem, state in found.items() if state == "RUNNING"]
-        done = sum(min(now - (self._started(stem) or now), case) for stem in running)
-        ahead = sum(state in ("RUNNING", "QUEUED", "MISSING", "INTERRUPTED") for state in found.values())
-        return (case * ahead - done) / max(1, len(running))
+        typical = statistics.median(durations)
+        now = time.time()
+        running = [stem for stem, state in states.items() if state == "RUNNING"]
+        done = sum(min(now - (self._started(stem) or now), typical) for stem in running)
+        ahead = sum(state not in ("COMPLETE", "FAILED") for state in states.values())
+        return (typical * ahead - done) / max(1, len(running))
 
-    def _slurm_message(self, job):
-        """Returns Slurm's last message about a job, such as an exceeded time or memory limit."""
-        return _text(self.folder / "slurm" / f"{job}.out").strip().rpartition("\n")[2]
+    @functools.cached_property
+    def _stems_by_id(self) -> dict[str, list[tuple[int, str]]]:
+        """{ID: [(priority, stem)]}. A result comes first, then a job in the queue, an unfinished run, and a log."""
+        known = [(1, stem) for stem in self.queue]
+        for name in self.names:
+            file = file_names.FILE.fullmatch(name)
+            if file:
+                known.append(({"h5": 0, "log": 3}.get(file["kind"], 2), file["stem"]))
+        stems = collections.defaultdict(list)
+        for priority, stem in known:
+            stems[stem.rpartition("-")[2]].append((priority, stem))
+        return stems
+
+    def _state_in_log(self, stem: str) -> Status:
+        mark, output = self._last_mark(stem)
+        if mark is None:
+            return Status("MISSING", "no result file")
+        see_log = f"log: {paths.relative(self.folder / stem)}.log"
+        if mark["failed"]:
+            return Status("FAILED", f"{mark['failed']}; {see_log}")
+        if mark["exit"] == "0":
+            return Status("FAILED", f"exit code 0, but no result file; {see_log}")
+        if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
+            reason = driver.failure_reason(output) or f"exit code {mark['exit']}"
+            return Status("FAILED", f"{reason}; {see_log}")
+        has_left_queue = mark["job"] and self.knows_jobs
+        if mark["pid"] and not has_left_queue:
+            running = self.folder / f"{stem}.running.txt"
+            if writer_may_live(running, mark["pid_space"], int(mark["pid"]), mark["at"]):
+                return Status("RUNNING", f"process {mark['pid']} on {mark['host']} since {mark['at']}")
+        # Slurm's last message tells of an exceeded time or memory limit.
+        slurm_output = _text(self.folder / "slurm" / f"{mark['job']}.out")
+        return Status("INTERRUPTED", slurm_output.strip().rpartition("\n")[2] or see_log)
+
+    def _log(self, stem: str) -> list[str]:
+        if f"{stem}.log" not in self.names:
+            return []
+        return _text(self.folder / f"{stem}.log").splitlines()
+
+    def _last_mark(self, stem: str) -> tuple[re.Match | None, list[str]]:
+        """Returns the last mark of a log, and the program's output between the mark before it and this one."""
+        last, output, pending = None, [], []
+        for line in self._log(stem):
+            mark = LOG_MARK.match(line)
+            if mark:
+                last, output, pending = mark, pending, []
+            else:
+                pending.append(line)
+        return last, output
+
+    def _started(self, stem: str) -> float | None:
+        """Returns the Unix time of a case's latest start, or None if it is not logged."""
+        for line in reversed(self._log(stem)):
+            mark = LOG_MARK.match(line)
+            if mark and mark["pid"]:
+                return _unix_time(mark["at"])
+        return None
+
+
+def _unix_time(text: str) -> float:
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""

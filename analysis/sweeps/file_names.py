@@ -1,50 +1,45 @@
-"""Names of a case's files, such as ring-d_psgd-label100-3f2a1c9e.h5: readable words, then hex digits that identify the case.
+"""Names of a case's files, such as ring-d_psgd-label100-3f2a1c9e.h5: readable words, then the run's ID.
 
-The words are the values that the sweep varies, so they change when it gains an axis. The digits never change.
-`train --out FOLDER/` computes the same digits (bench/train/settings/case_string.cc).
+The words are the values that the sweep varies, so they change when it gains an axis. The ID never changes.
+`train --out FOLDER/` computes the same ID (bench/train/settings/case_string.cc).
 """
 
-import hashlib
+from __future__ import annotations
+
 import re
 import zlib
+from collections.abc import Collection
 
-LONGEST_WORD, LONGEST_WORDS = (
-    24,
-    64,
-)  # with digits and any suffix, a name stays below the 143-character limit of eCryptfs
+# With the ID and any suffix, a name stays below the 143 characters that eCryptfs allows.
+LONGEST_WORD = 24
+LONGEST_WORDS = 64
 FIRST = ("dataset", "model", "norm", "topology", "workers", "algorithm", "skew", "seed", "ranks", "nodes", "mpi")
 STANDARD = ("topology", "algorithm", "skew")  # the words of a case outside a sweep
-PREFIXES = {
-    **dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), ""),
-    "workers": "n",
-}  # other values follow their option's name
-FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|(?:running|interrupted-\d+)\.(?:txt|h5)|step-\d+\.checkpoint)")
+# The value of any other option follows the option's name.
+PREFIXES = dict.fromkeys(("dataset", "model", "norm", "mpi", *STANDARD), "") | {"workers": "n"}
+FILE = re.compile(r"(?P<stem>[^.].*?)\.(?P<kind>h5|log|running\.txt|interrupted-\d+\.txt|step-\d+\.checkpoint)")
 
 
-def digits(name):
-    """Returns the CRC-32 of a run's full name: the case string, and its variant after a space."""
+def run_id(name: str) -> str:
+    """Returns the 8 hex digits that identify a run: the CRC-32 of its case string and variant."""
     return f"{zlib.crc32(name.encode(errors='surrogateescape')):08x}"
 
 
-def stem(name, config, options=()):
-    """Returns a run's file name without its suffix. The values of `options` in `config` are the words, as many as fit."""
+def stem(name: str, config: dict, options: Collection[str] = ()) -> str:
+    """Returns a run's file name without its suffix. The words are the values of `options`, as many as fit."""
     options = options or STANDARD
     words = ""
     for option in (*FIRST, *re.findall(r"/([\w-]+)=", name)):
-        if option in options and option in config:
-            word = re.sub(r"(?<=[a-z])[:=](?=\d)", "", f"{PREFIXES.get(option, option)}:{config[option]}")
-            word = re.sub(r"[^A-Za-z0-9.]+", "_", word).lstrip("_.")[:LONGEST_WORD].rstrip("_.")
-            if word and len(words + word) <= LONGEST_WORDS:
-                words += f"{word}-"
-    return words + digits(name)
+        if option not in options or option not in config:
+            continue
+        word = _word(option, config[option])
+        if word and len(words + word) <= LONGEST_WORDS:
+            words += f"{word}-"
+    return words + run_id(name)
 
 
-def long_stem(name):
-    """Returns the stem that earlier versions gave a run, so that their results and checkpoints are still found."""
-    case, *variant = re.split(r"[ ,](?=(?:ranks|nodes|mpi)=)", name)
-    text = "_".join([re.sub("[/:]", "_", case), *(part.replace("mpi=", "mpi-").replace("=", "") for part in variant)])
-    return (
-        text
-        if len(text) <= 225
-        else f"{text[:216]}_{hashlib.sha256(text.encode(errors='surrogateescape')).hexdigest()[:8]}"
-    )
+def _word(option: str, value: str) -> str:
+    word = f"{PREFIXES.get(option, option)}:{value}"
+    word = re.sub(r"(?<=[a-z])[:=](?=\d)", "", word)  # label:100 -> label100
+    word = re.sub(r"[^A-Za-z0-9.]+", "_", word)
+    return word.lstrip("_.")[:LONGEST_WORD].rstrip("_.")

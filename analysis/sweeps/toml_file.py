@@ -1,5 +1,9 @@
 """Reads the suite's TOML files: sweeps, published tables, clusters and GPUs."""
 
+from __future__ import annotations
+
+import difflib
+from collections.abc import Collection
 from pathlib import Path
 
 from skewbench import Error
@@ -10,7 +14,7 @@ except ImportError:  # before Python 3.11
     import tomli as tomllib
 
 
-def read_toml(path):
+def read_toml(path: Path | str) -> dict:
     """Returns the contents of a TOML file. Raises Error if it is unreadable or invalid."""
     try:
         return tomllib.loads(Path(path).read_bytes().decode("utf-8-sig"))
@@ -18,3 +22,9 @@ def read_toml(path):
         raise Error(f"{path} cannot be read: {error.strerror}") from None
     except ValueError as error:  # not UTF-8, or not TOML
         raise Error(f"{path} is not valid TOML: {error}") from None
+
+
+def unknown(what: str, name: str, known: Collection[str]) -> Error:
+    """Returns the Error for a misspelt name, with the nearest known one."""
+    nearest = "".join(difflib.get_close_matches(name, known, n=1, cutoff=0))
+    return Error(f"unknown {what} '{name}'; did you mean '{nearest}'? Known: {', '.join(sorted(known))}")

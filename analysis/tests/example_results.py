@@ -8,7 +8,9 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench.analysis.sweeps import case_state, sweep_cases, sweep_file
+from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.sweeps.case import LAUNCH, Case, variant
 from skewbench.analysis.tests.fixture import FolderTest
 
 DEFAULTS = {
@@ -43,9 +45,7 @@ BUILD = "0123456789abcdef"
 def case_string(options):
     o = {**DEFAULTS, **options}
     more = "".join(
-        f"/{key}={o[key]}"
-        for key in sorted(o)
-        if key not in (*POSITIONAL, *sweep_file.LAUNCH) and o[key] != DEFAULTS.get(key)
+        f"/{key}={o[key]}" for key in sorted(o) if key not in (*POSITIONAL, *LAUNCH) and o[key] != DEFAULTS.get(key)
     )
     return (
         f"train:{o['dataset']}/{o['model']}/{o['norm']}/{o['topology']}/n{o['workers']}/{o['skew']}/{o['algorithm']}"
@@ -127,11 +127,11 @@ def write_example(
 
     case = case_string(config)
     suffix = {"complete": ".h5", "running": ".running.txt", "interrupted": ".interrupted-1.txt"}[state]
-    path = Path(folder) / (sweep_file.Case(case, {}, config).stem + suffix)
+    path = Path(folder) / (Case(case, {}, config).stem + suffix)
     path.parent.mkdir(parents=True, exist_ok=True)
     done = state == "complete"
     groups = {
-        "config": {name: value for name, value in config.items() if name not in sweep_file.LAUNCH},
+        "config": {name: value for name, value in config.items() if name not in LAUNCH},
         "environment": {
             "git_revision": "0123abc",
             "git_dirty": "no",
@@ -147,7 +147,7 @@ def write_example(
             "argv": "train --case " + case,
             "build": build,
             "warning": warning or None,
-            "variant": sweep_file.variant(config) or None,
+            "variant": variant(config) or None,
         },
         "topology": {
             "name": config["topology"],
@@ -225,5 +225,5 @@ class ExampleRuns(FolderTest):
     def sweep(self, *cases):
         """Loads the folder as a sweep that expects these cases (options, with two workers by default)."""
         configs = [{**DEFAULTS, "workers": "2", **options} for options in cases]
-        expected = [sweep_file.Case(case_string(config), config, config, BUILD) for config in configs]
+        expected = [Case(case_string(config), config, config, BUILD) for config in configs]
         return sweep_cases.collect("s", self.folder, expected)

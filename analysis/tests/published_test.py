@@ -9,7 +9,8 @@ from unittest import mock
 from skewbench import Error
 from skewbench.analysis.papers import claims, papers, published, reproduction
 from skewbench.analysis.report import layout, result_table
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.fixture import FolderTest
 
 

@@ -16,7 +16,7 @@ import numpy as np
 from skewbench.analysis.figures import figure_style, figures
 from skewbench.analysis.figures.figure_style import plt
 from skewbench.analysis.report import layout, report, result_table, summary, table
-from skewbench.analysis.sweeps import sweep_cases
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.example_results import ExampleRuns, write_example
 
 NAN = float("nan")

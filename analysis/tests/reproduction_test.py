@@ -4,7 +4,7 @@ import types
 
 from skewbench.analysis.papers import published, reproduction
 from skewbench.analysis.report import layout, table
-from skewbench.analysis.sweeps import sweep_cases
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import FolderTest
 

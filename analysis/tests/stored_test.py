@@ -8,9 +8,9 @@ from skewbench import Error
 from skewbench.analysis.figures import figures
 from skewbench.analysis.papers import claims, published
 from skewbench.analysis.report import layout, report_html, result_table, table
-from skewbench.analysis.runs import stored
+from skewbench.analysis.runs import stored, sweep_cases
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.tests.example_results import ExampleRuns
 
 ACCURACY = [[0.1, 0.1, 0.1], [0.2, 0.3, 0.7]]

@@ -8,7 +8,7 @@ import unittest
 import numpy as np
 
 from skewbench.analysis.report import layout, result_table, table
-from skewbench.analysis.sweeps import sweep_cases
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.example_results import ExampleRuns, case_string
 
 NAN = float("nan")

@@ -15,7 +15,6 @@ from skewbench.jobs.run import slurm, storing, sweeps
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Runner, Settings
 from skewbench.jobs.run.tune import first_trials
-from skewbench.paths import program
 
 
 @click.group()
@@ -65,7 +64,7 @@ def run(
     Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
-    sweep = sweep_file.read(file, program("train"), overrides)
+    sweep = sweep_file.load(file, overrides).sweep()
     settings = Settings(jobs, ranks, timeout, again="" if again == "all" else again)
     if store and not dry_run:
         settings.build = storing.copy_driver()
@@ -82,7 +81,7 @@ def run(
 @run_options.overrides
 def status(file: str, only: str, overrides: list[str]) -> None:
     """Count the cases by state, and say why some have failed."""
-    sweep = sweep_file.read(file, program("train"), overrides)
+    sweep = sweep_file.load(file, overrides).sweep()
     sweeps.status(sweep, sweeps.select(sweep, only))
 
 
@@ -99,14 +98,14 @@ def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str
 
     The rates go to NAME.rates.toml beside the file. They do not depend on --jobs.
     """
-    grid = sweep_file.SweepFile(file, program("train"), overrides)
-    wanted = len(grid.owners())
+    grid = sweep_file.load(file, overrides)
+    wanted = len(grid.rate_keys())
     if not wanted:
         raise Error(f"{file} has no learning rate to tune: it needs a [tune] table, and cases without 'lr'")
     choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key)}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))
-    say(f"{grid.tuned_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
+    say(f"{grid.rates_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
     sys.exit(runner.finish())
 
 
@@ -121,6 +120,6 @@ def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bo
 
     Cases that are running or queued are skipped, so the same command resumes.
     """
-    sweep = sweep_file.read(file, program("train"), overrides)
+    sweep = sweep_file.load(file, overrides).sweep()
     sweep.cases = sweeps.select(sweep, only)
     slurm.submit_sweep(sweep, cluster, dry_run)

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn
 from rich.table import Column
 
-from skewbench.analysis.sweeps.sweep_file import relative
+from skewbench.paths import relative
 
 WIDTH = 80
 

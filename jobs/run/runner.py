@@ -20,9 +20,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from skewbench import Error
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import case_state, sweep_cases, sweep_file
-from skewbench.analysis.sweeps.sweep_file import Case
+from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.sweeps.case import Case
 from skewbench.jobs.run import launch
 from skewbench.jobs.run.attempt import Attempt, save_checkpoints
 from skewbench.jobs.run.progress import Bars, duration, say
@@ -67,7 +68,7 @@ class Task:
     @property
     def is_timed(self) -> bool:
         """Whether the sweep varies ranks or MPI settings, which only measured time tells apart."""
-        return bool(sweep_file.variant(self.case.config))
+        return bool(self.case.variant)
 
 
 @dataclass

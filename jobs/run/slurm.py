@@ -17,11 +17,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.analysis.sweeps import case_state, sweep_file
-from skewbench.analysis.sweeps.sweep_file import Case, Sweep, relative
-from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps.sweep_file import Sweep
+from skewbench.analysis.sweeps.toml_file import read_toml, unknown
 from skewbench.jobs.run import launch
-from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK
+from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, relative
 
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
 LONGEST_ARRAY = 1000  # Slurm's highest task index, unless the administrator has raised MaxArraySize
@@ -161,7 +162,7 @@ def read_cluster(path: str | Path) -> Cluster:
     kinds = {name.replace("_", "-"): type(default) for name, default in vars(Cluster()).items()}
     for name, value in table.items():
         if name not in kinds:
-            raise sweep_file.unknown(f"option in {path}", name, list(kinds))
+            raise unknown(f"option in {path}", name, list(kinds))
         if not _is_of_kind(value, kinds[name]):
             raise Error(f"{path}: '{name}' must be {KINDS[kinds[name]]}, not {value!r}")
         if name in ("nodes", "ranks-per-node", "threads-per-rank") and value == 0:
@@ -243,7 +244,7 @@ class JobArray:
 
 def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
     """Returns how many cases like this one a job can run side by side."""
-    measures_time = sweep_file.variant(case.config)
+    measures_time = case.variant
     unknown_gpus = case.on_device and not cluster.gpus_per_rank
     if allocation.nodes > 1 or measures_time or unknown_gpus or cluster.fixed_amount():
         return 1

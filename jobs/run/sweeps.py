@@ -7,9 +7,10 @@ import re
 import time
 
 from skewbench import Error
-from skewbench.analysis.runs import stored
-from skewbench.analysis.sweeps import case_state, sweep_cases
-from skewbench.analysis.sweeps.sweep_file import Case, Sweep
+from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps.sweep_file import Sweep
 from skewbench.jobs.run import storing
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task, tally

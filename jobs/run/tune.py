@@ -13,7 +13,8 @@ from typing import NamedTuple
 
 from skewbench import Error
 from skewbench.analysis.runs.outcome import SUBOPTIMALITY, Outcome
-from skewbench.analysis.sweeps import file_names, sweep_file
+from skewbench.analysis.sweeps import file_names
+from skewbench.analysis.sweeps.case import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Task
@@ -84,7 +85,7 @@ class Search:
     def __init__(self, file: SweepFile, key: str, choice: dict):
         self.file = file
         self.key = key
-        self.options = {name: value for name, value in choice.items() if name not in sweep_file.LAUNCH}
+        self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
         self.followers: list[Search] = []  # the searches that start from this one's result
         self.start = len(file.rates) // 2
         self.scores: dict[int, Score] = {}
@@ -118,10 +119,10 @@ class Search:
             self.scores[index] = score_of(outcome)
             return self.next_tasks()
 
-        (case,) = self.file.cases([(self.options, self.file.tune, {"lr": self._rate(index)})])
+        (case,) = self.file.cases([self.options | self.file.tune | {"lr": self._rate(index)}])
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
         case.label = f"{self.key} lr={self._rate(index):g}"
-        table = self.file.table
+        table = self.file.content
         return Task(case, FOLDER / table["name"], table.get("ranks"), table.get("timeout"), record)
 
     def _start_followers(self, index: int) -> list[Task]:
@@ -136,7 +137,7 @@ class Search:
         if self.key in self.file.tuned():  # a concurrent search has finished first
             return
         tried = ", ".join(f"{self._rate(index):g}: {score.text}" for index, score in sorted(self.scores.items()))
-        with open(self.file.tuned_path, "a", encoding="utf-8") as rates:
+        with open(self.file.rates_path, "a", encoding="utf-8") as rates:
             if rates.tell() == 0:
                 rates.write("# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.\n")
             rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}\n')
@@ -155,7 +156,7 @@ def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
     on how many searches run side by side. Those of a claim all start in the middle of the grid, because two claims
     that share a case must find the same rate.
     """
-    path = file.tuned_path
+    path = file.rates_path
     if choices and not os.access(path if path.exists() else path.parent, os.W_OK):
         raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
     tuned = file.tuned()
@@ -163,7 +164,7 @@ def first_trials(file: SweepFile, choices: dict[str, dict]) -> list[Task]:
     ready = []
     for key, choice in choices.items():
         search = Search(file, key, choice)
-        earlier = [] if "finding" in file.table else [*tuned, *searches]
+        earlier = [] if "finding" in file.content else [*tuned, *searches]
         guide = most_similar(key, earlier) if earlier else None
         if guide in tuned:
             search.start_at(tuned[guide])

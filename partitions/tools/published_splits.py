@@ -18,7 +18,7 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench.paths import ROOT
+from skewbench.paths import BUILD
 
 CLASSES, GROUP, MAX_DRAWS = 10, 10, 100_000
 
@@ -111,7 +111,7 @@ DATASETS = {
 }
 
 
-def read_labels(dataset, data=None, build=ROOT / "build"):
+def read_labels(dataset, data=None, build=BUILD):
     """Returns a dataset's training labels from below `data`, or from the default folders in data_folder.h. Raises ValueError."""
     if dataset not in DATASETS:
         raise ValueError(f"published splits exist for {' and '.join(DATASETS)}, not for {dataset}")

@@ -8,7 +8,7 @@ from examples import gpt
 
 import skewbench
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps import driver, sweep_file
 from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture
 from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
@@ -37,7 +37,7 @@ class GptTest(FolderTest):
         program, out = self.folder / "bible", self.folder / "result.h5"
         program.write_text("#!/bin/sh\nseq -f '1Sm1:%g abcdefghi' 450\nseq -f '2Sm1:%g jklmnopqr' 450\n")
         program.chmod(0o755)
-        options = sweep_file.stated_cases(ROOT / "jobs/sweeps/diloco.toml")[0] | {
+        options = sweep_file.load(ROOT / "jobs/sweeps/diloco.toml").stated_cases()[0] | {
             "task": f"{gpt.__file__}:context=8,width=16,layers=1",
             "workers": 2,
             "skew": "label:100",
@@ -48,7 +48,7 @@ class GptTest(FolderTest):
             "out": out,
         }
         with mock.patch.dict(os.environ, PATH=f"{self.folder}:{os.environ['PATH']}"):
-            code, text = capture([BUILD / "bin/train", *sweep_file.arguments(options)], env=launch.environment())
+            code, text = capture([BUILD / "bin/train", *driver.arguments(options)], env=launch.environment())
         self.assertEqual(code, 0, text)
         run = results_file.read_run(out)
         self.assertEqual(run.class_histogram.tolist(), [[490, 0], [0, 490]])

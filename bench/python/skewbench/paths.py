@@ -24,3 +24,15 @@ def program(name: str) -> Path:
     if name == "bench_kernels" and not IN_CLONE:
         raise Error("Google Benchmark was missing when skewbench was installed; add it and install skewbench again")
     raise Error(f"{path} is not built; run `make build`")
+
+
+def find(path: os.PathLike) -> Path:
+    """Returns the path as it is if it exists, else the suite's own file of that name below ROOT, if there is one."""
+    if not Path(path).exists() and (ROOT / path).exists():
+        return ROOT / path
+    return Path(path)
+
+
+def relative(text: object) -> str:
+    """Makes the paths in a text relative to WORK, so that they are short and the same on every machine."""
+    return str(text).replace(f"{WORK}/", "")

@@ -116,10 +116,10 @@ class Runs(FolderTest):
         sweep = write_file(
             self.folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n'
         )
-        (waiting,) = sweep_file.read(sweep, TRAIN).cases
+        (waiting,) = sweep_file.load(sweep).sweep().cases
         self.assertEqual(capture([*waiting.program(self.folder), "--show-case"]), (0, f"{waiting.text}\n"))
         write_file(file, "after")
-        self.assertNotEqual(sweep_file.read(sweep, TRAIN).cases[0].stem, waiting.stem)
+        self.assertNotEqual(sweep_file.load(sweep).sweep().cases[0].stem, waiting.stem)
         self.assertIn(
             re.search(r"@(\w+)", waiting.text)[1], capture(waiting.program(self.folder))[1].partition("train: ")[2]
         )

@@ -14,8 +14,8 @@ from unittest import mock
 import h5py
 import numpy as np
 
-from skewbench.analysis.runs import results_file
-from skewbench.analysis.sweeps import sweep_cases, sweep_file
+from skewbench.analysis.runs import results_file, sweep_cases
+from skewbench.analysis.sweeps import sweep_file
 from skewbench.jobs.run import launch
 from skewbench.partitions.tools import published_splits
 

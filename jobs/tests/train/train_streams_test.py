@@ -14,7 +14,7 @@ ONE_SAMPLE_KB = 3
 class PublishedStreams(RunTest):
     def run_case(self, stream, algorithm):
         """Runs the sweep's case of this stream and algorithm, and returns its Run."""
-        for case in sweep_file.stated_cases(SWEEP):
+        for case in sweep_file.load(SWEEP).stated_cases():
             if case["stream"] == scadles_streams.RATES[stream] and case["algorithm"] == algorithm:
                 path = self.folder / f"{stream}-{algorithm}.h5"
                 self.run_train({name: str(value) for name, value in case.items()}, 1, path)

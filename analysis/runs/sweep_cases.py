@@ -1,0 +1,198 @@
+"""Matches the cases of a sweep with the result files and logs in results/runs/NAME/, and with the stored runs."""
+
+from __future__ import annotations
+
+import collections
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from skewbench import Error, paths
+from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
+from skewbench.analysis.sweeps import case_state, driver, sweep_file
+from skewbench.analysis.sweeps.case import Case
+
+RUNS = paths.WORK / "results/runs"
+
+
+@dataclass
+class SweepResults:
+    """The outcomes that one report shows."""
+
+    name: str
+    folder: Path
+    cases: list[Outcome]
+    notes: list[str] = field(default_factory=list)
+    targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
+    brief: str = ""  # with this caption, the report prints one table only
+    next: str = ""  # a command to suggest after the report
+
+
+def load_sweep(file: sweep_file.SweepFile | Path | str, runs: Path | None = None) -> SweepResults:
+    """Returns a sweep's own results in `runs`/NAME, and stored runs for the cases without one. Raises Error.
+
+    The driver names the cases. Without it, or without the dataset, only the cases that have a run are returned.
+    """
+    if not isinstance(file, sweep_file.SweepFile):
+        file = sweep_file.load(file)
+    folder = Path(runs or RUNS) / file.name
+    try:
+        expected = file.sweep().cases
+    except Error as error:
+        matching = stored_without_driver(file)
+        if driver.is_built() and not matching:
+            raise
+        sweep = load_folder(folder)
+        sweep.notes.append(f"{error}: cases without a result are not shown, and outdated results cannot be detected")
+    else:
+        sweep = collect(file.name, folder, expected, check_build=True, only_expected="brief" in file.content)
+        everything = stored.outcomes()
+        matching = {case.name: everything[case.name] for case in expected if case.name in everything}
+    for own in sweep.cases:
+        if own.state in ("FAILED", "UNREADABLE") and own.name in matching:
+            sweep.notes.append(f"{own.state} here, so its stored run is shown: {own.name} ({own.reason})")
+    sweep.cases = stored.merge(sweep.cases, matching)
+    sweep.targets = file.content.get("target", {})
+    sweep.brief = file.content.get("brief", "")
+    sweep.next = file.content.get("next", "")
+    return sweep
+
+
+def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
+    """Returns those of stored.outcomes() that a sweep file states. It needs no driver, data or tuned rates."""
+    by_algorithm = collections.defaultdict(list)
+    for options in file.stated_cases():
+        by_algorithm[options.get("algorithm")].append(options)
+    matching = {}
+    for name, outcome in stored.outcomes().items():
+        if any(outcome.is_stated_by(options) for options in by_algorithm[outcome.options["algorithm"]]):
+            matching[name] = outcome
+    return matching
+
+
+def load_folder(folder: Path | str, check_build: bool = False) -> SweepResults:
+    """Returns the results in a folder, or in one file. With `check_build`, the driver tells which are outdated."""
+    return collect(Path(folder).name, Path(folder), [], check_build)
+
+
+def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bool = False) -> SweepResults:
+    """Joins result files, folders and CSVs of stored runs for a report that goes to `folder`. Raises Error.
+
+    Runs of the same case get the option "file", which tells them apart.
+    """
+    sources = [paths.find(source) for source in sources]
+    absent = [str(source) for source in sources if not source.exists()]
+    if absent:
+        raise Error(f"there is no file or folder {', '.join(absent)}")
+    outcomes, notes = [], []
+    for source in sources:
+        if source.suffix == ".csv":
+            outcomes += stored.outcomes_of(stored.read(source)).values()
+        else:
+            part = load_folder(source, check_build)
+            outcomes += part.cases
+            notes += part.notes
+    distinct = {(outcome.run.path.resolve(), outcome.name): outcome for outcome in outcomes}
+    by_case = collections.defaultdict(list)
+    for outcome in distinct.values():
+        by_case[outcome.name].append(outcome)
+    for same_case in by_case.values():
+        if len(same_case) > 1:
+            _label_by_file(same_case)
+    return SweepResults("comparison", Path(folder), list(distinct.values()), notes)
+
+
+def collect(
+    name: str, folder: Path, expected: list[Case], check_build: bool = False, only_expected: bool = False
+) -> SweepResults:
+    """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs."""
+    runs, skipped = read_folder(folder)
+    notes = [f"not read: {message}" for message in skipped]
+    found = _best_run_per_case(runs, notes)
+    now = case_state.Folder(folder)
+    outcomes = [_outcome_of_case(case, found.pop(case.name, None), now) for case in expected]
+    others = list(found.values())
+    if others and only_expected:
+        notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
+        return SweepResults(name, folder, outcomes, notes)
+    if others and expected:
+        notes.append("not in the sweep file: " + ", ".join(found))
+    hashes = _build_hashes(others) if check_build else {}
+    outcomes += [_outcome_of_run(run, hashes.get(run.case), now) for run in others]
+    return SweepResults(name, folder, outcomes, notes)
+
+
+def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
+    """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse."""
+    now = now or case_state.Folder(folder)
+    runs, _ = read_folder(folder, now.find(case))
+    return _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
+
+
+def _label_by_file(outcomes: list[Outcome]) -> None:
+    """Sets the option "file" to the shortest part of the paths in which all of them differ."""
+    files = [outcome.run.path for outcome in outcomes]
+    for labels in ([file.stem for file in files], [file.parent.name for file in files], list(map(str, files))):
+        if len(set(labels)) == len(files):
+            break
+    for outcome, label in zip(outcomes, labels):
+        outcome.options["file"] = label
+
+
+def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
+    def merit(run):
+        return run.state == "complete", run.state == "running", run.started
+
+    best = {}
+    for run in runs:
+        if run.name in best:
+            worse, run = sorted((best[run.name], run), key=merit)
+            notes.append(
+                f"{worse.path.name} ({worse.state}) is left out: "
+                f"{run.path.name} is a complete or later run of the same case"
+            )
+        best[run.name] = run
+    return best
+
+
+def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
+    if run is not None:
+        return _outcome_of_run(run, case.build_hash, now)
+    state, reason = now.state(now.find(case))
+    path = now.folder / f"{case.stem}.h5"
+    if path.exists():  # the driver will not overwrite it
+        state = "UNREADABLE"
+        try:
+            reason = f"{path.name} holds another case: {read_run(path).name}"
+        except UnreadableResult as error:
+            reason = str(error)
+    return Outcome(case.config, case.text, state, reason=reason)
+
+
+def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder) -> Outcome:
+    """`build_hash` is that of the present sources, or None if it is unknown."""
+    outdated = build_hash is not None and run.environment.get("build") != build_hash
+    state, reason = run.verdict, run.reason
+    if run.state == "running":
+        state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
+    elif run.state == "interrupted":
+        state, reason = now.state(UNFINISHED_NAME.sub("", run.path.name))
+        if state == "MISSING":  # started by hand, so there is no log
+            state, reason = "INTERRUPTED", ""
+    elif run.evaluations == 0:
+        state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
+    elif outdated and state == "PASSED":
+        state = "OUTDATED"
+    return Outcome(run.config, run.case, state, run, reason, outdated)
+
+
+def _build_hashes(runs: list[Run]) -> dict[str, str]:
+    """Returns {case string: hash of the present sources}, with "" for a case that the driver rejects."""
+    if not runs or not driver.is_built():
+        return {}
+    hashes = {}
+    for run, resolved in zip(runs, driver.resolve([{"case": run.case} for run in runs])):
+        hashes[run.case] = "" if isinstance(resolved, Error) else resolved.build_hash
+    return hashes

@@ -1,0 +1,87 @@
+"""One case of a sweep: its name, and the command that runs it."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from skewbench import paths
+from skewbench.analysis.sweeps import driver, file_names
+
+LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not options of the driver
+
+
+def variant(config: dict) -> str:
+    """Returns the launch settings of a run, such as "ranks=4,mpi=tcp", or an empty string."""
+    return ",".join(f"{name}={config[name]}" for name in LAUNCH if name in config)
+
+
+def full_name(case_string: str, config: dict) -> str:
+    """Returns a run's unique name: its case string, and its variant after a space."""
+    return f"{case_string} {variant(config)}".rstrip()
+
+
+def stated_skew(config: dict) -> str:
+    """Returns a case's skew as a sweep file states it: split:NAME in place of the split file of its seed."""
+    return re.sub(rf"^file:(.+)-seed{config.get('seed')}\.h5@\w+$", r"split:\1", config["skew"])
+
+
+@dataclass
+class Case:
+    """A run that a sweep asks for."""
+
+    text: str  # the case string
+    options: dict  # the driver's options as the sweep states them
+    config: dict = field(default_factory=dict)  # every option as text, as in a result file, and the LAUNCH keys
+    build_hash: str = ""  # of the sources that affect this case
+    label: str = ""  # the parts of the name that differ within the sweep
+    build: Path = field(default_factory=lambda: paths.BUILD)  # its driver is bin/train in this folder
+    environment: dict = field(default_factory=dict)  # variables that its MPI setting gives every rank
+    launcher: str = ""  # the launcher that its MPI setting requires under Slurm
+    stem: str = ""  # file name without suffix; case_state.Folder.find() replaces it with that of existing files
+    shares_id: bool = False  # another case of the sweep has the same ID by chance
+
+    def __post_init__(self):
+        self.stem = self.stem or file_names.stem(self.name, self.config)
+
+    @property
+    def name(self) -> str:
+        return full_name(self.text, self.config)
+
+    @property
+    def id(self) -> str:
+        return file_names.run_id(self.name)
+
+    @property
+    def variant(self) -> str:
+        return variant(self.config)
+
+    @property
+    def on_device(self) -> bool:
+        return self.config.get("device") == "cuda"
+
+    @property
+    def ranks(self) -> int | None:
+        return int(self.config["ranks"]) if "ranks" in self.config else None
+
+    @property
+    def nodes(self) -> int | None:
+        return int(self.config["nodes"]) if "nodes" in self.config else None
+
+    @property
+    def train(self) -> Path:
+        return self.build / "bin/train"
+
+    def program(self, folder: Path) -> list[str]:
+        """Returns the command of one rank, which writes its result to `folder`. Paths are relative to WORK."""
+        options = self.options | {"variant": self.variant or False, "out": paths.relative(folder / f"{self.stem}.h5")}
+        command = [paths.relative(self.train)]
+        for word in driver.arguments(options):
+            command.append(os.fsdecode(word.encode(errors="surrogateescape")))  # the same bytes in every locale
+        if not self.environment:
+            return command
+        # Launchers differ in the variables that they forward, so each rank sets its own.
+        variables = [f"{name}={value}" for name, value in self.environment.items()]
+        return ["env", *variables, *command]

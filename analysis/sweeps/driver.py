@@ -1,0 +1,90 @@
+"""Asks the driver for its options and for the names of cases. Only the driver knows the defaults."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import dataclass
+
+from skewbench import Error, paths
+
+TIMEOUT = 300  # seconds; the driver resolves thousands of cases in one
+
+
+@dataclass
+class Resolved:
+    """What the driver makes of some options."""
+
+    case: str  # the case string
+    build_hash: str  # of the sources that affect this case
+    config: dict[str, str]  # every option as text, as in a result file
+
+
+def is_built() -> bool:
+    return (paths.BUILD / "bin/train").exists()
+
+
+def arguments(options: dict) -> list[str]:
+    """{"lr": 0.1, "trajectory": True} -> ["--lr", "0.1", "--trajectory"]"""
+    words = []
+    for name, value in options.items():
+        if value is True:
+            words.append(f"--{name}")
+        elif value is not False:
+            words += [f"--{name}", str(value)]
+    return words
+
+
+def option_names() -> set[str]:
+    """Returns the driver's options, without their dashes. Raises Error if it is not built."""
+    entries = [line.split("\t") for line in _ask("--list").splitlines()]
+    return {entry[1] for entry in entries if entry[0] == "option"}
+
+
+def resolve(option_tables: list[dict]) -> list[Resolved | Error]:
+    """Returns the case that each table of options describes, or the Error with which the driver rejects it."""
+    request = ""
+    for options in option_tables:
+        words = [word.replace("\t", " ").replace("\n", " ") for word in arguments(options)]
+        request += "\t".join(words) + "\n"
+    answers = _ask("--show-configs", request).split("\n\n")[:-1]
+    if len(answers) != len(option_tables):
+        raise Error(f"train --show-configs gave {len(answers)} answers for {len(option_tables)} cases")
+    return [_parse(answer) for answer in answers]
+
+
+def failure_reason(lines: list[str]) -> str:
+    """Picks the reason for a failure from a program's output: the driver's first message, else the last text."""
+    for line in lines:
+        if line.startswith("train: "):
+            return line
+    for line in reversed(lines):
+        if any(character.isalnum() for character in line):
+            return line
+    return ""
+
+
+def _parse(answer: str) -> Resolved | Error:
+    config = dict(line.split("\t", 1) for line in answer.splitlines())
+    if "error" in config:
+        return Error(f"train: {config['error']}")
+    return Resolved(config.pop("case"), config.pop("build"), config)
+
+
+def _ask(flag: str, request: str = "") -> str:
+    train = paths.program("train")
+    try:
+        done = subprocess.run(
+            [train, flag],
+            input=request,
+            capture_output=True,
+            encoding="utf-8",
+            errors="surrogateescape",
+            timeout=TIMEOUT,
+        )
+    except OSError as error:
+        raise Error(f"{train} cannot be started: {error.strerror}") from None
+    except subprocess.TimeoutExpired:
+        raise Error(f"{train} {flag} did not answer within {TIMEOUT} s") from None
+    if done.returncode:
+        raise Error(failure_reason(done.stderr.splitlines()) or f"{train} ended with exit code {done.returncode}")
+    return done.stdout
