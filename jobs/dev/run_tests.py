@@ -1,421 +1,279 @@
-"""Runs all C++ and Python tests and counts the outcomes. jobs/testing.md describes the conventions.
+"""Runs the GoogleTest programs and one pytest per Python file on all cores: `make test`. See jobs/testing.md.
 
 The last line is "N passed, N failed, N skipped". The exit code is 0 only if some tests passed and none failed.
 """
 
-import argparse
-import collections
+from __future__ import annotations
+
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from skewbench import Error
-from skewbench.jobs.run import launch
-from skewbench.paths import ROOT
+import click
 
-_OUTCOME = re.compile(r"\[(       OK |  FAILED  |  SKIPPED )\] (\S+?)(?:, where .*)? \(\d+ ms\)$")
-_RAN = re.compile(r"^\[==========\] (\d+) tests? (?:from \d+ test suites? )?ran\.")
-_DISABLED = re.compile(r"YOU HAVE (\d+) DISABLED TEST")
-_CUDA_TEST = re.compile(r"_cuda(_mpi)?_test$")
-ORDERS = ("forward", "reversed", "random:1")  # thread orders within a block, for kernels that run on the CPU
+from skewbench import Error
+from skewbench.jobs.dev import gtest_programs
+from skewbench.jobs.dev.tally import Tally, count_gtest, count_pytest
+from skewbench.jobs.run import launch
+from skewbench.paths import BUILD, ROOT
+
+PYTHON_FOLDERS = ("bench/python", "jobs", "analysis", "partitions")
 
 
 @dataclass
-class Run:
-    """One invocation of a test program. If it cannot start, `command` is None and `problem` gives the reason."""
+class Invocation:
+    """One start of a test program or of pytest. With `skip` or `problem` it is only counted."""
 
     name: str
-    command: list = None
+    command: list[str] = field(default_factory=list)
     ranks: int = 1
-    problem: str = ""
+    environment: dict[str, str] = field(default_factory=dict)
+    program: Path | None = None  # of GoogleTest
     skip: str = ""
-    environment: dict = field(default_factory=dict)
-    source: Path = None
-    program: Path = None  # None: a Python module
+    problem: str = ""
+
+    @property
+    def is_pytest(self) -> bool:
+        return self.name.endswith(".py")
 
 
-@dataclass
-class Report:
-    passed: int = 0
-    failed: int = 0
-    skips: list = field(default_factory=list)  # (test, reason)
-    problem: str = ""  # a failure of the whole program, such as a crash
-    output: str = ""
-    seconds: float = 0.0
-
-
-def count(output, exit_code):
-    """Parses a program's output into a Report. A problem that GoogleTest's lines do not explain counts as one more failure."""
-    report, ran, disabled, reason = Report(output=output), None, 0, []
-    for line in output.splitlines():
-        if line.startswith("[ RUN      ]"):
-            reason = []
-        elif outcome := _OUTCOME.search(line):
-            mark, test = outcome[1].strip(), outcome[2]
-            if mark == "OK":
-                report.passed += 1
-            elif mark == "FAILED":
-                report.failed += 1
-            else:
-                marker = next((i for i, text in enumerate(reason) if text.endswith("Skipped")), None)
-                words = " ".join(" ".join(reason[marker + 1 :]).split()) if marker is not None else ""
-                report.skips.append((test, words or "no reason given"))
-            reason = []
-        elif found := _RAN.match(line):
-            ran = int(found[1])
-        elif found := _DISABLED.search(line):
-            disabled = int(found[1])
-        else:
-            reason.append(line)
-    report.skips += [("a disabled test", "disabled in its source")] * disabled
-    counted = report.passed + report.failed + len(report.skips) - disabled
-    if exit_code < 0:
-        report.problem = f"killed by {signal.Signals(-exit_code).name}"
-    elif ran is None:
-        report.problem = f"ended before its last test, exit code {exit_code}"
-    elif ran + disabled == 0:
-        report.problem = "has no tests"
-    elif ran != counted:
-        report.problem = f"ran {ran} tests but reported {counted}"
-    elif exit_code != 0 and report.failed == 0:
-        report.problem = f"exit code {exit_code} although no test failed"
-    report.failed += bool(report.problem)
-    return report
-
-
-def ranks_line(source, full):
-    """Returns the rank counts that a *_mpi_test.cc declares, or an empty list."""
-    text = source.read_text(encoding="utf-8")
-    for label in (["full ranks"] if full else []) + ["ranks"]:
-        if found := re.search(rf"^// {label}: *(\d[\d ]*)$", text, re.MULTILINE):
-            return [int(number) for number in found[1].split()]
-    return []
-
-
-def environment_line(source, full):
-    """Returns the variables of a test's "// environment: NAME=VALUE ..." line, and with `full` of "// full environment:" too."""
-    values, text = {}, source.read_text(encoding="utf-8")
-    for label in ["environment"] + (["full environment"] if full else []):
-        if found := re.search(rf"^// {label}: *(\w+=\S+(?: +\w+=\S+)*)$", text, re.MULTILINE):
-            values |= dict(pair.split("=", 1) for pair in found[1].split())
-    return values
-
-
-def program_runs(name, program, source, full):
-    """Returns the Runs of a test program: one, or one per rank count for an MPI test."""
-    if not name.endswith("_mpi_test"):
-        return [Run(name, [str(program)], source=source, program=program)]
-    ranks = ranks_line(source, full)
-    if not ranks:
-        return [Run(name, problem=f'{source} has no line "// ranks: 1 2 3"')]
+def parse_only(only: str) -> re.Pattern:
+    """Compiles --only, which is a regular expression or a name pasted from the log."""
+    only = re.sub(r"^\[ [A-Z ]+ \] |^failed: |^FAILED |, where .*| \(\d+ ms\)$|:$", "", only.strip())
+    only = re.sub(r"\S*\.py::(?:\w+::)?(\w+).*", r"\1", only)  # pytest's FILE::CLASS::TEST[PARAMETER]
     try:
-        launcher = launch.find_launcher(program)
-    except Error as error:
-        return [Run(name, problem=str(error))]
-    runs = []
-    for number in ranks:
-        run = Run(
-            f"{name} on {number} rank{'s' * (number != 1)}",
-            launcher.start([program], number, bind=False),
-            number,
-            source=source,
-            program=program,
-        )
-        if launcher.kind == launch.MPICH and number > launch.cores() and not full:
-            run.skip = (
-                f"MPICH busy-waits, so more ranks than the {launch.cores()} cores take minutes (--full runs them)"
-            )
-        runs.append(run)
-    return runs
-
-
-def sources(root):
-    """Returns the paths of all *_test.cc files without the suffix."""
-    return sorted(
-        str(path.relative_to(root).with_suffix(""))
-        for top in ("kernels", "comm", "partitions", "bench")
-        for path in (root / top).rglob("*_test.cc")
-    )
-
-
-def cuda_runs(root, build, full, cuda):
-    runs = []
-    for name in filter(_CUDA_TEST.search, sources(root)):
-        program, source = build / ("gpu" if cuda == "gpu" else "cuda_on_cpu") / "tests" / name, root / f"{name}.cc"
-        if cuda == "gpu" and name.startswith("kernels/cuda_on_cpu/"):
-            continue
-        usual = environment_line(source, full).get("SKEWBENCH_CUDA_ORDER", ORDERS[0])
-        for order in ORDERS if cuda == "on_cpu" and (full or name.startswith("kernels/")) else [usual]:
-            for run in program_runs(name, program, source, full):
-                run.name += f", {order}" if cuda == "on_cpu" else " on the GPU"
-                run.environment = environment_line(source, full) | (
-                    {"SKEWBENCH_CUDA_ORDER": order} if cuda == "on_cpu" else {}
-                )
-                runs.append(run)
-    return runs
-
-
-def find_runs(root, build, full, cuda):
-    if cuda == "gpu":
-        return cuda_runs(root, build, full, cuda)
-    runs = []
-    for name in sources(root):
-        if cuda == "none" and (_CUDA_TEST.search(name) or name.startswith("kernels/cuda_on_cpu/")):
-            runs.append(Run(name, skip="no nvcc: CUDA kernels are not built"))
-        elif not _CUDA_TEST.search(name):
-            runs += program_runs(name, build / "tests" / name, root / f"{name}.cc", full)
-    if cuda == "on_cpu":
-        runs += cuda_runs(root, build, full, cuda)
-    for source in sorted(
-        path for folder in ("jobs", "analysis", "partitions") for path in (root / folder).rglob("*_test.py")
-    ):
-        module = ".".join(source.relative_to(root).with_suffix("").parts)
-        runs.append(
-            Run(
-                str(source.relative_to(root)),
-                [sys.executable, str(ROOT / "jobs/dev/unittest_lines.py"), module],
-                source=source,
-            )
-        )
-    return runs + pytorch_runs(root, build)
-
-
-def pytorch_runs(root, build):
-    """Returns the Runs of bench/python. They use the interpreter that the driver starts for a task."""
-    python, folder, runs = os.environ.get("SKEWBENCH_PYTHON") or str(build / "bin/python"), root / "bench/python", []
-    skip = "" if shutil.which(python) else "PyTorch is not set up; `make python` installs it or says why it cannot"
-    for source in sorted(folder.rglob("*_test.py")):
-        module = ".".join(source.relative_to(folder).with_suffix("").parts)
-        runs.append(
-            Run(
-                str(source.relative_to(root)),
-                [python, str(ROOT / "jobs/dev/unittest_lines.py"), module],
-                skip=skip,
-                source=source,
-                environment={"SKEWBENCH_PYTHON": python, "PYTHONPATH": f"{folder}:{root}", "OMP_NUM_THREADS": "1"},
-            )
-        )
-    return runs
-
-
-def test_names(source):
-    """Yields Suite.Name for every test in a C++ or Python file."""
-    suite, text = "", source.read_text(encoding="utf-8")
-    for found in re.finditer(
-        r"^(?:[A-Z_]*TEST[A-Z_]*\(\s*(\w+),\s*(\w+)\)|class (\w+)|    def (test_\w+))", text, re.MULTILINE
-    ):
-        suite = found[1] or found[3] or suite
-        if test := found[2] or found[4]:
-            yield f"{suite}.{test}"
-
-
-def printed_filters(run, name):
-    """Returns the filters that select a test of `run` by its name in the log, which says more than the source does."""
-    if not run.program:  # module.Class.test, or setUpClass(module.Class)
-        found = re.fullmatch(rf"(?:\w+ ?\()?({re.escape(run.command[-1])}(?:\.\w+)*)\)?(?: [(\[].*)?", name)
-        return [found[1], f"{found[1]}.*"] if found else []
-    found = re.fullmatch(r"(?:\w+/)?([A-Za-z]\w*)(?:/\d+)?\.(\w+)(?:/\w+)?", name)  # Instance/Suite/Type.Name/Parameter
-    if found and (
-        f"{found[1]}.{found[2]}" in test_names(run.source)
-        or f'("{found[1]}",' in run.source.read_text(encoding="utf-8")
-    ):
-        return [name, f"*/{name}", f"{name}/*"]  # a quoted suite is registered at run time
-    return []
-
-
-def choose(runs, only):
-    """Yields the runs whose name matches `only`, and other runs filtered to their matching tests.
-
-    `only` is a regular expression, or names from the log joined by "|".
-    """
-    only = re.sub(r"^\[ [A-Z ]+ \] |^failed: |, where .*| \(\d+ ms\)$|:$", "", only.strip())
-    try:
-        pattern = re.compile(only)
+        return re.compile(only)
     except re.error:
-        pattern = re.compile(re.escape(only))
-    for run in runs:
-        if pattern.search(run.name):
-            yield run
-        elif run.source:
-            filters = [f"*{name}*" for name in test_names(run.source) if pattern.search(name)]
-            filters += [each for name in only.split("|") for each in printed_filters(run, name)]
-            if filters:
-                yield replace(run, command=[*run.command, "--gtest_filter=" + ":".join(filters)])
+        return re.compile(re.escape(only))
 
 
-def targets(run, build, cuda):
-    """Returns the make targets of a run: its program, or the programs that a Python test names in quotes."""
-    if run.program:
-        return [run.program.relative_to(build)]
-    text = run.source.read_text(encoding="utf-8") if run.source else ""
-    driver = ["bin/train"] if re.search(r"\bTRAIN\b|from jobs\.end_to_end\.", text) else []  # imported from a fixture
-    driver += ["bin/python"] if "SKEWBENCH_PYTHON" in run.environment else []
-    return [
-        name
-        for name in driver + re.findall(r'"((?:cuda_on_cpu/)?bin/\w+)"', text)
-        if cuda != "none" or not name.startswith("cuda")
-    ]
+def on_each_rank_count(single: Invocation, rank_counts: list[int], full: bool) -> Iterator[Invocation]:
+    """Yields the invocations of an MPI test."""
+    if not rank_counts:
+        yield replace(single, problem='has no line "// ranks: 1 2 3"')
+        return
+    try:
+        launcher = launch.find_launcher(single.program)
+    except Error as error:
+        yield replace(single, problem=str(error))
+        return
+    for ranks in rank_counts:
+        name = f"{single.name} on {ranks} rank{'s' if ranks > 1 else ''}"
+        invocation = replace(single, name=name, command=launcher.start(single.command, ranks, bind=False), ranks=ranks)
+        if launcher.kind == launch.MPICH and ranks > launch.cores() and not full:
+            invocation.skip = "MPICH busy-waits, so more ranks than cores take minutes; `make test-full` runs them"
+        yield invocation
 
 
-class Runner:
-    """Runs test programs in parallel while their ranks fit the cores. A run with more ranks than cores runs alone.
+def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> list[Invocation]:
+    """Returns one invocation for each number of ranks and each thread order."""
+    if cuda == "none" and (program.runs_cuda or program.tests_emulator):
+        return [Invocation(program.name, skip="no nvcc: CUDA kernels are not built")]
+    path = program.path(BUILD, on_gpu=cuda == "gpu")
+    invocations = [Invocation(program.name, [str(path)], environment=program.environment(full), program=path)]
+    if program.uses_mpi:
+        invocations = list(on_each_rank_count(invocations[0], program.ranks(full), full))
+    if not program.runs_cuda or cuda == "gpu":
+        return invocations
+    ordered = []
+    for order in program.thread_orders(full):
+        environment = {**program.environment(full), "SKEWBENCH_CUDA_ORDER": order}
+        ordered += [replace(each, name=f"{each.name}, {order}", environment=environment) for each in invocations]
+    return ordered
 
-    Runs start in order. Otherwise single-core runs would starve a larger one and block its thread, leaving half of the cores idle.
-    """
 
-    def __init__(self, root, build, timeout):
-        self.root, self.timeout = root, timeout
-        self.cores = self.free = launch.cores()
-        self.changed = threading.Condition()
-        self.waiting = collections.deque()
-        self.processes, self.stopped = set(), False
-        temporary = launch.process_folder()  # also removes the files of killed tests
-        os.chmod(temporary, 0o711)  # under root, permission tests switch to another user
-        self.environment = {
-            **launch.environment(),
-            "PYTHONPATH": str(root),
-            "TMPDIR": temporary,
-            "SKEWBENCH_BUILD": str(build),
-            "SKEWBENCH_TEST_FULL": "",
-            "GTEST_COLOR": "no",  # Open MPI gives ranks a terminal, and colours would hide the lines that are counted
-        }
+def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str) -> Iterator[Invocation]:
+    """Yields the programs whose name matches `only`, and the others narrowed to their matching tests."""
+    programs = gtest_programs.for_gpu(root) if cuda == "gpu" else gtest_programs.find(root)
+    for program in programs:
+        filters = ":".join(program.filters(only))
+        for invocation in invocations_of(program, full, cuda):
+            if only.search(invocation.name):
+                yield invocation
+            elif filters:
+                yield replace(invocation, command=[*invocation.command, f"--gtest_filter={filters}"])
 
-    def execute(self, run):
-        if run.skip:
-            return Report(skips=[(run.name, run.skip)])
-        if run.problem or (run.program and not run.program.is_file()):
-            return Report(failed=1, problem=run.problem or "is not built")
-        share = min(run.ranks, self.cores)
-        with self.changed:
-            self.waiting.append(run)
-            self.changed.wait_for(lambda: (self.waiting[0] is run and self.free >= share) or self.stopped)
-            self.waiting.remove(run)
-            self.free -= share
-            self.changed.notify_all()
-        try:
-            return self.start(run)
-        finally:
-            with self.changed:
-                self.free += share
-                self.changed.notify_all()
 
-    def start(self, run):
-        begin = time.monotonic()
-        with tempfile.TemporaryFile() as output:
-            with self.changed:
-                if self.stopped:
-                    return Report(problem="not run")
-                process = subprocess.Popen(
-                    run.command,
-                    cwd=self.root,
-                    env={**self.environment, **run.environment},
-                    stdin=subprocess.DEVNULL,
-                    stdout=output,
-                    stderr=subprocess.STDOUT,
-                    start_new_session=True,
-                )
-                self.processes.add(process)
-            try:
-                exit_code, timed_out = process.wait(self.timeout), False
-            except subprocess.TimeoutExpired:
-                exit_code, timed_out = -signal.SIGKILL, True
-            launch.end(process)  # a crashed program may have left children
-            self.processes.discard(process)
-            output.seek(0)
-            report = count(output.read().decode(errors="replace"), exit_code)
+def pytorch_invocation(name: str, arguments: list[str]) -> Invocation:
+    """Runs a file of bench/python in the interpreter that the driver starts for a task."""
+    python = os.environ.get("SKEWBENCH_PYTHON") or str(BUILD / "bin/python")
+    if not shutil.which(python):
+        return Invocation(name, skip="PyTorch is not set up; `make python` installs it or says why it cannot")
+    if b"No module named" in subprocess.run([python, "-c", "import pytest"], capture_output=True).stderr:
+        return Invocation(name, skip=f"{python} has no pytest")
+    return Invocation(name, [python, *arguments], environment={"SKEWBENCH_PYTHON": python, "OMP_NUM_THREADS": "1"})
+
+
+def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
+    """Yields the Python files whose name matches `only`, and the others narrowed to their matching tests."""
+    for folder in PYTHON_FOLDERS:
+        for path in sorted((root / folder).rglob("*_test.py")):
+            name = str(path.relative_to(root))
+            arguments = ["-m", "pytest", "-q", "--tb=short", name]
+            if not only.search(name):
+                declared = re.findall(r"^ *(?:def|class) (test_\w+|\w*Test\w*)", path.read_text("utf-8"), re.MULTILINE)
+                matching = [test for test in declared if only.search(test)]
+                if not matching:
+                    continue
+                arguments += ["-k", " or ".join(matching)]
+            if folder == "bench/python":
+                yield pytorch_invocation(name, arguments)
+            else:
+                yield Invocation(name, [sys.executable, *arguments])
+
+
+def make_targets(invocations: list[Invocation], cuda: str) -> list[str]:
+    """Returns what make must build first. A Python test may start any of the suite's programs."""
+    build = Path(os.environ.get("SKEWBENCH_BUILD", "build"))  # as make spells it
+    targets = {build / each.program.relative_to(BUILD) for each in invocations if each.program}
+    if any(each.is_pytest for each in invocations):
+        targets |= {"programs", build / "bin/python"}
+        if cuda == "on_cpu":
+            targets |= {build / "cuda_on_cpu/bin" / name for name in ("train", "bench_train", "bench_kernels")}
+    return sorted(map(str, targets))
+
+
+class RunningTest:
+    """A started invocation. Its output and its temporary files go to `folder`."""
+
+    def __init__(self, invocation: Invocation, root: Path, folder: str) -> None:
+        self.invocation = invocation
+        self.started = time.monotonic()
+        descriptor, log = tempfile.mkstemp(dir=folder)
+        self.log = Path(log)
+        self.junit_file = self.log.with_suffix(".xml")
+        command = list(invocation.command)
+        if invocation.is_pytest:
+            command.append(f"--junit-xml={self.junit_file}")
+        # Open MPI gives its ranks a terminal, and colours would hide the lines that are counted.
+        variables = {"TMPDIR": folder, "SKEWBENCH_BUILD": str(BUILD), "GTEST_COLOR": "no", **invocation.environment}
+        with open(descriptor, "wb") as output:
+            self.process = subprocess.Popen(
+                command,
+                cwd=root,
+                env={**launch.environment(), **variables},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self.started
+
+    def finish(self) -> Tally:
+        """Ends the process and whatever it left running, then counts and prints its tests."""
+        timed_out = self.process.poll() is None
+        seconds = self.seconds
+        launch.end(self.process)
+        output = self.log.read_text(encoding="utf-8", errors="replace")
+        if self.invocation.is_pytest:
+            tally = count_pytest(self.junit_file, self.process.wait())
+        else:
+            tally = count_gtest(output, self.process.wait())
         if timed_out:
-            report.problem = f"still running after {self.timeout:g} s, killed"
-        report.seconds = time.monotonic() - begin
-        return report
-
-    def stop(self):
-        with self.changed:
-            self.stopped = True
-            self.changed.notify_all()
-        for process in list(self.processes):
-            launch.end(process)
+            tally.problem = f"still running after {seconds:.0f} s, killed"
+        if tally.failures and output:
+            click.echo(f"\n----- output of {self.invocation.name}\n{output.rstrip()}\n-----")
+        show(self.invocation.name, tally, seconds)
+        return tally
 
 
-def show(run, report):
-    if report.failed and report.output:
-        print(f"\n----- output of {run.name}\n{report.output.rstrip()}\n-----", flush=True)
-    counts = [
-        f"{number} {word}"
-        for number, word in ((report.passed, "passed"), (report.failed, "failed"), (len(report.skips), "skipped"))
-        if number
-    ]
-    print(
-        f"{'FAIL' if report.failed else 'ok  '}  {run.name:<60} {', '.join(counts):<22} {report.seconds:6.1f} s"
-        + (f"  {report.problem}" if report.problem else "")
-    )
-    for test, reason in report.skips:
-        print(f"      SKIPPED {test}: {reason}")
-    if not report.failed:
-        for line in report.output.splitlines():
-            if line.startswith("| "):
-                print(f"      {line}")
-    sys.stdout.flush()
+def show(name: str, tally: Tally, seconds: float = 0.0) -> None:
+    """Prints the line of one invocation, and its skipped tests."""
+    counts = {"passed": tally.passed, "failed": tally.failures, "skipped": len(tally.skips)}
+    summary = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
+    verdict = "FAIL" if tally.failures else "ok"
+    click.echo(f"{verdict:<6}{name:<60} {summary:<22} {seconds:6.1f} s  {tally.problem}".rstrip())
+    for skip in tally.skips:
+        click.echo(f"      SKIPPED {skip}")
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(description="Run the tests and count the outcomes.")
-    parser.add_argument("--build", default="build", help="build folder [build]")
-    parser.add_argument("--cuda", default="none", choices=("on_cpu", "gpu", "none"), help="how CUDA kernels run [none]")
-    parser.add_argument("--full", action="store_true", help="include the long matrices")
-    parser.add_argument("--only", default="", metavar="REGEX", help="select programs or tests (Suite.Name) by name")
-    parser.add_argument(
-        "--targets", action="store_true", help="print the make targets that the selected tests need, and exit"
-    )
-    parser.add_argument(
-        "--timeout", type=float, metavar="SECONDS", help="time limit per program [300; 1800 with --full]"
-    )
-    parser.add_argument("--root", default=str(ROOT), help=argparse.SUPPRESS)
-    options = parser.parse_args(arguments)
-    root, build = Path(options.root).resolve(), Path(options.build).resolve()
+def tally_without_start(invocation: Invocation) -> Tally | None:
+    """Returns the counts of an invocation that cannot start, or None if it can."""
+    if invocation.skip:
+        return Tally(skips=[f"{invocation.name}: {invocation.skip}"])
+    if invocation.problem:
+        return Tally(problem=invocation.problem)
+    if invocation.program and not invocation.program.is_file():
+        return Tally(problem="is not built")
+    return None
 
-    runs = list(choose(find_runs(root, build, options.full, options.cuda), options.only))
-    if options.targets:
-        print(
-            "\n".join(sorted({f"{options.build}/{name}" for run in runs for name in targets(run, build, options.cuda)}))
-        )
-        return 0
-    runs.sort(key=lambda run: -run.ranks)  # largest first
-    runner = Runner(root, build, options.timeout or (1800 if options.full else 300))
-    runner.environment["SKEWBENCH_TEST_FULL"] = "1" if options.full else ""
-    runner.environment["SKEWBENCH_TEST_CUDA"] = options.cuda
+
+def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Tally]:
+    """Runs invocations side by side while their ranks fit the cores. One with more ranks than cores runs alone."""
+    folder = launch.process_folder()  # goes when this process ends, with the files of killed tests
+    os.chmod(folder, 0o711)  # under root, tests of permissions switch to another user
+    tallies = {}
+    waiting = deque()
+    for invocation in sorted(invocations, key=lambda each: -each.ranks):
+        tally = tally_without_start(invocation)
+        if tally is None:
+            waiting.append(invocation)
+        else:
+            show(invocation.name, tally)
+            tallies[invocation.name] = tally
+
+    running = []
+    try:
+        while waiting or running:
+            busy_cores = sum(test.invocation.ranks for test in running)
+            if waiting and (not running or busy_cores + waiting[0].ranks <= cores):
+                running.append(RunningTest(waiting.popleft(), root, folder))
+                continue
+            time.sleep(0.02)
+            for test in list(running):
+                if test.process.poll() is not None or test.seconds > timeout:
+                    tallies[test.invocation.name] = test.finish()
+                    running.remove(test)
+    finally:
+        for test in running:
+            launch.end(test.process)
+    return tallies
+
+
+@click.command()
+@click.option("--cuda", type=click.Choice(["on_cpu", "gpu", "none"]), default="none", help="Where CUDA kernels run.")
+@click.option("--full", is_flag=True, help="Include the long tests.")
+@click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
+@click.option("--targets", is_flag=True, help="Only print the make targets that the tests need.")
+@click.option("--timeout", type=float, help="Seconds per program or file [300; 1800 with --full].")
+@click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
+def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None, root: Path) -> None:
+    """Run the C++ and Python tests, and count them."""
+    pattern = parse_only(only)
+    invocations = [] if cuda == "gpu" else list(pytest_invocations(root, pattern))  # the longest start first
+    invocations += gtest_invocations(root, pattern, full, cuda)
+    if targets:
+        click.echo("\n".join(make_targets(invocations, cuda)))
+        return
+
+    os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
     launch.catch_signals()
-    passed = failed = skipped = 0
-    failures, begin = [], time.monotonic()
-    with ThreadPoolExecutor(max_workers=max(2, launch.cores())) as pool:
-        try:
-            for run, report in pool.map(lambda run: (run, runner.execute(run)), runs):
-                show(run, report)
-                passed, failed, skipped = passed + report.passed, failed + report.failed, skipped + len(report.skips)
-                if report.failed:
-                    failures.append(run.name)
-        except SystemExit as reason:
-            runner.stop()
-            print("interrupted", flush=True)
-            return reason.code
-    print(
-        f"\n{len(runs)} runs in {time.monotonic() - begin:.0f} s"
-        if runs
-        else f"no program and no test has a name that matches '{options.only}'"
-    )
-    for name in failures:
-        print(f"failed: {name}")
-    print(f"{passed} passed, {failed} failed, {skipped} skipped", flush=True)
-    return 1 if failed or not passed else 0
+    started = time.monotonic()
+    tallies = run_all(invocations, root, launch.cores(), timeout or (1800 if full else 300))
+    if tallies:
+        click.echo(f"\n{len(tallies)} runs in {time.monotonic() - started:.0f} s")
+    else:
+        click.echo(f"no program and no test has a name that matches '{only}'")
+    for name, tally in tallies.items():
+        if tally.failures:
+            click.echo(f"failed: {name}")
+    passed = sum(tally.passed for tally in tallies.values())
+    failed = sum(tally.failures for tally in tallies.values())
+    skipped = sum(len(tally.skips) for tally in tallies.values())
+    click.echo(f"{passed} passed, {failed} failed, {skipped} skipped")
+    sys.exit(1 if failed or not passed else 0)
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    main()

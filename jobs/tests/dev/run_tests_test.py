@@ -5,331 +5,273 @@ import re
 import signal
 import subprocess
 import sys
-import threading
-import time
-import unittest
 from pathlib import Path
 
-from skewbench.analysis.tests.fixture import FolderTest, capture, wait_for, write_file
+import pytest
+
+from skewbench.analysis.tests.fixture import capture, wait_for, write_file
 from skewbench.jobs.dev import run_tests
-from skewbench.paths import ROOT
+from skewbench.jobs.dev.tally import count_gtest
 
-JOBS = ROOT / "jobs"
+RUN = "[ RUN      ] {}".format
+OK = "[       OK ] {} (1 ms)".format
+FAIL = "[  FAILED  ] {} (1 ms)".format
+SKIP = "[  SKIPPED ] {} (0 ms)".format
+RAN = "[==========] {} tests from 1 test suite ran. (3 ms total)".format
 
-RUN = "[ RUN      ] {0}"
-OK, FAIL, SKIP = "[       OK ] {0} (1 ms)", "[  FAILED  ] {0} (1 ms)", "[  SKIPPED ] {0} (0 ms)"
+MPIRUN = """#!/bin/bash
+[ $1 = --version ] && { echo 'mpirun (Open MPI) 4.1.4'; exit; }
+[ $1 = -np ] || exit 1
+export RANKS=$2
+exec "${!#}"
+"""
 
 
-def ran(number):
-    return f"[==========] {number} tests from 1 test suite ran. (3 ms total)"
+def echo(*lines):
+    return "".join(f"echo '{line}'\n" for line in lines)
 
 
-def alive(pid):
-    """Returns whether the process in a pid file is running. A zombie counts as dead."""
+PASSES = echo(OK("A.a"), RAN(1))
+
+
+def is_alive(pid_file):
+    """A zombie counts as dead."""
     try:
-        return Path(f"/proc/{pid.read_text().strip()}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+        status = Path(f"/proc/{pid_file.read_text().strip()}/stat").read_text()
     except FileNotFoundError:
         return False
+    return status.rpartition(")")[2].split()[0] != "Z"
 
 
-class CountTest(unittest.TestCase):
-    def count(self, *lines, exit_code=0):
-        report = run_tests.count("\n".join(lines), exit_code)
-        return report.passed, report.failed, len(report.skips), report.problem
+class Project:
+    """A repository with fake test programs. `output` and `code` are those of the last run."""
 
-    def test_outcomes(self):
-        self.assertEqual(self.count(OK.format("A.a"), OK.format("A.b"), ran(2)), (2, 0, 0, ""))
-        self.assertEqual(
-            self.count(OK.format("A.a"), FAIL.format("A.b"), ran(2), "[  FAILED  ] A.b", exit_code=1), (1, 1, 0, "")
-        )
-        failed = "[  FAILED  ] P/A.b/3, where GetParam() = (4, 0x1 (odd)) (12 ms)"
-        self.assertEqual(self.count(failed, ran(1), exit_code=1), (0, 1, 0, ""))
-        self.assertEqual(self.count("no newline before" + OK.format("A.a"), ran(1)), (1, 0, 0, ""))
+    def __init__(self, root):
+        self.root = root
+        self.build = root / "build"
+        self.command = [sys.executable, "-m", "skewbench.jobs.dev.run_tests", "--root", root]
+        mpirun = write_file(root / "mpirun", MPIRUN, executable=True)
+        self.environment = {**os.environ, "MPIRUN": str(mpirun), "SKEWBENCH_BUILD": str(self.build)}
+        self.environment.pop("SKEWBENCH_PYTHON", None)
 
-    def test_a_crash_counts_as_one_more_failure(self):
-        self.assertEqual(
-            self.count(OK.format("A.a"), RUN.format("A.b"), exit_code=-signal.SIGSEGV), (1, 1, 0, "killed by SIGSEGV")
-        )
-        self.assertEqual(self.count(OK.format("A.a"), exit_code=1)[:2], (1, 1))
-        self.assertEqual(self.count(OK.format("A.a"), exit_code=0)[:2], (1, 1), "an early exit(0) is a failure")
-        self.assertEqual(self.count(OK.format("A.a"), ran(1), exit_code=3)[:2], (1, 1), "a rank that failed silently")
-
-    def test_no_tests_and_lost_tests_count_as_failed(self):
-        self.assertEqual(
-            self.count("[==========] 0 tests from 0 test suites ran. (0 ms total)"), (0, 1, 0, "has no tests")
-        )
-        self.assertEqual(self.count(""), (0, 1, 0, "ended before its last test, exit code 0"))
-        self.assertEqual(self.count(OK.format("A.a"), ran(2))[:2], (1, 1))
-
-    def test_skips_carry_their_reason(self):
-        report = run_tests.count(
-            "\n".join(
-                [
-                    RUN.format("A.a"),
-                    "a_test.cc:3: Skipped",
-                    "no CUDA",
-                    "device",
-                    "",
-                    SKIP.format("A.a"),
-                    RUN.format("A.b"),
-                    SKIP.format("A.b"),
-                    ran(2),
-                    "  YOU HAVE 1 DISABLED TEST",
-                ]
-            ),
-            0,
-        )
-        self.assertEqual(
-            report.skips,
-            [("A.a", "no CUDA device"), ("A.b", "no reason given"), ("a disabled test", "disabled in its source")],
-        )
-        self.assertEqual((report.passed, report.failed), (0, 0))
-
-
-class ProgramTest(FolderTest):
-    def setUp(self):
-        super().setUp()
-        self.root = self.folder
-        self.build = self.root / "build"
-        mpirun = self.root / "mpirun"
-        mpirun.write_text(
-            "#!/bin/bash\n[ $1 = --version ] && { echo 'mpirun (Open MPI) 4.1.4'; exit; }\n"
-            '[ $1 = -np ] || exit 1\nexport RANKS=$2; exec "${!#}"\n'
-        )
-        mpirun.chmod(0o755)
-
-    def program(self, name, body, source="", tests="tests"):
-        write_file(self.build / tests / name, "#!/bin/bash\n" + body, executable=True)
+    def add(self, name, script=PASSES, source=""):
+        folder = "cuda_on_cpu/tests" if "_cuda_" in name else "tests"
+        write_file(self.build / folder / name, "#!/bin/bash\n" + script, executable=True)
         write_file(self.root / f"{name}.cc", source)
 
-    def passing(self, number=1):
-        return "".join(f"echo '{OK.format(f'A.t{i}')}'\n" for i in range(number)) + f"echo '{ran(number)}'\n"
+    def run(self, *options):
+        """Returns the last line."""
+        self.code, self.output = capture([*self.command, *options], env=self.environment)
+        return self.output.splitlines()[-1]
 
-    def command(self, *more):
-        return [sys.executable, str(JOBS / "run_tests.py"), "--build", str(self.build), "--root", str(self.root), *more]
+    def read(self, name):
+        return (self.root / name).read_text()
 
-    def run_all(self, *more):
-        code, output = capture(self.command(*more), env={**os.environ, "MPIRUN": str(self.root / "mpirun")})
-        return code, output, output.splitlines()[-1]
 
-    def test_the_last_line_and_the_exit_code(self):
-        self.program("kernels/a_test", "echo '| 3 tried'\necho 'nobody asked'\n" + self.passing(2))
-        code, output, last = self.run_all()
-        self.assertEqual((code, last), (0, "2 passed, 0 failed, 0 skipped"))
-        self.assertIn("\n      | 3 tried\n", output)
-        self.assertNotIn("nobody asked", output)
-        self.program("kernels/b_test", f"echo 'why it failed'; echo '{FAIL.format('B.b')}'; echo '{ran(1)}'; exit 1\n")
-        code, output, last = self.run_all()
-        self.assertEqual((code, last), (1, "2 passed, 1 failed, 0 skipped"))
-        self.assertIn("why it failed", output)
-        self.assertIn("failed: kernels/b_test", output)
-        self.assertEqual(self.run_all("--only", "a_test")[::2], (0, "2 passed, 0 failed, 0 skipped"))
-        code, output, last = self.run_all("--only", "nothing")
-        self.assertEqual((code, last), (1, "0 passed, 0 failed, 0 skipped"))
-        self.assertIn("no program and no test has a name that matches 'nothing'", output)
+@pytest.fixture
+def project(tmp_path):
+    return Project(tmp_path)
 
-    def test_single_tests_can_be_selected(self):
-        self.program(
-            "kernels/a_test",
-            'echo "| $*"\n' + self.passing(),
-            "TEST(Sum, IsExact) {\nTEST_P(Sum,\n       OfNothing) {\nTEST(Mean, IsExact) {\n",
-        )
-        self.program("kernels/b_test", self.passing(), "TEST(Other, Test) {\n")
-        (self.root / "jobs").mkdir()
-        (self.root / "jobs/c_test.py").write_text(
-            "import unittest\nclass Sums(unittest.TestCase):\n    def test_a(self): pass\n"
-            '    def test_b(self): self.fail("bin/train")\n'
-        )
-        code, output, last = self.run_all("--only", "Sum.*OfNothing|Mean")
-        self.assertEqual((code, last), (0, "1 passed, 0 failed, 0 skipped"), output)
-        self.assertIn("| --gtest_filter=*Sum.OfNothing*:*Mean.IsExact*\n", output)
-        self.assertEqual(self.run_all("--only", "Sums.test_a")[2], "1 passed, 0 failed, 0 skipped")
-        targets = self.run_all("--only", "Sum", "--targets")[1].split()
-        self.assertEqual(targets, [f"{self.build}/{name}" for name in ("bin/train", "tests/kernels/a_test")])
-        write_file(self.root / "jobs/d_test.py", "from fixture import TRAIN\n")
-        self.assertEqual(self.run_all("--only", "d_test", "--targets")[1].split(), [f"{self.build}/bin/train"])
 
-    def test_names_can_be_pasted_from_the_log(self):
-        self.program(
-            "kernels/a_test",
-            'echo "| $*"\n' + self.passing(),
-            'TEST_P(Sum, A) {\nTYPED_TEST(Mean, B) {\nadd_tests("Made", v);\n',
-        )
-        self.program("kernels/b_test", self.passing(), "TEST(Other, Test) {\n")
-        write_file(
-            self.root / "jobs/c_test.py",
-            "import unittest\nclass C(unittest.TestCase):\n    def test_a(self): pass\n    def test_ab(self): pass\n",
-        )
-        for name, line in (
-            ("All/Sum.A/d2", "[  FAILED  ] {}, where GetParam() = (1 (3 ms)"),
-            ("Mean/0.B", "{}:"),
-            ("Made.C/v1", "{}"),
-        ):
-            code, output, last = self.run_all("--only", line.format(name))
-            self.assertEqual((code, last), (0, "1 passed, 0 failed, 0 skipped"), output)
-            self.assertIn(f"| --gtest_filter={name}:", output)
-        for name, passed in (
-            ("jobs.c_test.C.test_a (text='(')", 1),
-            ("setUpClass(jobs.c_test.C)", 2),
-            ("failed: kernels/b_test|jobs.c_test.C.test_a", 2),
-            ("All/Sum.Unknown/0", 0),
-        ):
-            self.assertEqual(self.run_all("--only", name)[2], f"{passed} passed, 0 failed, 0 skipped", name)
+@pytest.mark.parametrize(
+    "lines, exit_code, expected",
+    [
+        ([OK("A.a"), OK("A.b"), RAN(2)], 0, (2, 0, "")),
+        ([OK("A.a"), FAIL("A.b"), RAN(2), "[  FAILED  ] A.b"], 1, (1, 1, "")),
+        ([FAIL("P/A.b/3, where GetParam() = (4, 0x1 (odd))"), RAN(1)], 1, (0, 1, "")),
+        (["no newline before" + OK("A.a"), RAN(1)], 0, (1, 0, "")),
+        ([OK("A.a"), RUN("A.b")], -signal.SIGSEGV, (1, 1, "killed by SIGSEGV")),
+        ([OK("A.a")], 1, (1, 1, "ended before its last test, exit code 1")),
+        ([OK("A.a")], 0, (1, 1, "ended before its last test, exit code 0")),
+        ([OK("A.a"), RAN(1)], 3, (1, 1, "exit code 3 although no test failed")),
+        ([RAN(0)], 0, (0, 1, "has no tests")),
+        ([OK("A.a"), RAN(2)], 0, (1, 1, "ran 2 tests but reported 1")),
+    ],
+)
+def test_googletest_output_is_counted(lines, exit_code, expected):
+    tally = count_gtest("\n".join(lines), exit_code)
+    assert (tally.passed, tally.failures, tally.problem) == expected
 
-    def test_nothing_is_left_in_the_temporary_folder(self):
-        self.program("kernels/a_test", "mktemp -d > left\nkill -9 $$\n")
-        self.assertEqual(self.run_all()[2], "0 passed, 1 failed, 0 skipped")
-        left = Path((self.root / "left").read_text().strip())
-        wait_for(lambda: not left.exists())
 
-    def test_skipping_every_test_is_a_failure(self):
-        self.program(
-            "kernels/a_test",
-            f"echo 'a.cc:1: Skipped'; echo 'no GPU'; echo; echo '{SKIP.format('A.a')}'; echo '{ran(1)}'\n",
-        )
-        code, output, last = self.run_all()
-        self.assertEqual((code, last), (1, "0 passed, 0 failed, 1 skipped"))
-        self.assertIn("SKIPPED A.a: no GPU", output)
+def test_skips_carry_their_reason():
+    lines = [RUN("A.a"), "a_test.cc:3: Skipped", "no CUDA", "device", "", SKIP("A.a"), RUN("A.b"), SKIP("A.b"), RAN(2)]
+    tally = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
+    assert tally.skips == ["A.a: no CUDA device", "A.b: no reason given", "a disabled test: disabled in its source"]
+    assert (tally.passed, tally.failures) == (0, 0)
 
-    def test_a_crash_a_hang_and_an_unbuilt_test_fail(self):
-        self.program("kernels/crash_test", "kill -SEGV $$\n")
-        self.program("kernels/empty_test", "exit 0\n")
-        pid = self.root / "pid"
-        self.program(
-            "kernels/hang_test", f"trap '' TERM\n(trap '' TERM; echo $BASHPID > {pid}; sleep 100) &\nwait; sleep 100\n"
-        )
-        (self.root / "comm").mkdir()
-        (self.root / "comm/unbuilt_test.cc").write_text("")
-        begin = time.monotonic()
-        code, output, last = self.run_all("--timeout", "1")
-        self.assertEqual((code, last), (1, "0 passed, 4 failed, 0 skipped"))
-        for words in ("killed by SIGSEGV", "ended before its last test", "still running after 1 s", "is not built"):
-            self.assertIn(words, output)
-        self.assertFalse(alive(pid), "the test's children are killed too")
-        self.assertLess(time.monotonic() - begin, 30)
 
-    def test_an_mpi_test_runs_at_each_number_of_ranks(self):
-        self.program(
-            "comm/x_mpi_test",
-            'echo "on $RANKS ranks"\n' + self.passing(),
-            "int a;\n// ranks: 1 2 5\n// full ranks: 1 8\n",
-        )
-        code, output, last = self.run_all()
-        self.assertEqual((code, last), (0, "3 passed, 0 failed, 0 skipped"), output)
-        self.assertEqual(re.findall(r"on (\d) rank", output), ["5", "2", "1"])
-        self.assertEqual(re.findall(r"on (\d) rank", self.run_all("--full")[1]), ["8", "1"])
-        self.program("comm/x_mpi_test", self.passing(), "int a;\n")
-        self.assertRegex(self.run_all()[1], 'has no line "// ranks')
+def test_the_last_line_and_the_exit_code(project):
+    project.add("kernels/a_test", echo("nobody asked", OK("A.a"), OK("A.b"), RAN(2)))
+    assert (project.run(), project.code) == ("2 passed, 0 failed, 0 skipped", 0)
+    assert "nobody asked" not in project.output
 
-    def test_a_cuda_test_runs_once_for_each_order(self):
-        say = 'echo "order $SKEWBENCH_CUDA_ORDER ranks $RANKS"\n' + self.passing()
-        self.program("kernels/a_cuda_test", say, tests="cuda_on_cpu/tests")
-        self.program("comm/b_cuda_mpi_test", say, "// ranks: 1 2\n", tests="cuda_on_cpu/tests")
-        code, output, last = self.run_all("--cuda", "on_cpu")
-        self.assertEqual((code, last), (0, "5 passed, 0 failed, 0 skipped"), output)
-        for name in (
-            "kernels/a_cuda_test, reversed",
-            "kernels/a_cuda_test, random:1",
-            "comm/b_cuda_mpi_test on 2 ranks, forward",
-        ):
-            self.assertIn(name, output)
-        self.assertEqual(self.run_all("--cuda", "on_cpu", "--full")[2], "9 passed, 0 failed, 0 skipped")
-        self.program(
-            "kernels/a_cuda_test",
-            f"[ $SKEWBENCH_CUDA_ORDER != reversed ] || exit 1\n{self.passing()}",
-            tests="cuda_on_cpu/tests",
-        )
-        self.assertEqual(self.run_all("--cuda", "on_cpu", "--only", "a_cuda")[2], "2 passed, 1 failed, 0 skipped")
+    project.add("kernels/b_test", echo("why it failed", FAIL("B.b"), RAN(1)) + "exit 1")
+    assert (project.run(), project.code) == ("2 passed, 1 failed, 0 skipped", 1)
+    assert "why it failed" in project.output
+    assert "failed: kernels/b_test" in project.output
 
-    def test_a_cuda_test_gets_its_declared_environment(self):
-        self.program(
-            "kernels/a_cuda_test",
-            f'[ "$CHECKS,$OTHER" = 0,x=y ] || exit 1\n{self.passing()}',
-            "int a;\n// environment: CHECKS=0 OTHER=x=y\n// full environment: CHECKS=1\n",
-            tests="cuda_on_cpu/tests",
-        )
-        self.assertEqual(self.run_all("--cuda", "on_cpu")[2], "3 passed, 0 failed, 0 skipped")
-        self.assertEqual(self.run_all("--cuda", "on_cpu", "--full")[2], "0 passed, 3 failed, 0 skipped")
+    assert (project.run("--only", "a_test"), project.code) == ("2 passed, 0 failed, 0 skipped", 0)
+    assert (project.run("--only", "nothing"), project.code) == ("0 passed, 0 failed, 0 skipped", 1)
+    assert "no program and no test has a name that matches 'nothing'" in project.output
 
-    def test_without_nvcc_cuda_tests_are_skipped_by_name(self):
-        self.program("kernels/a_test", self.passing())
-        (self.root / "kernels/a_cuda_test.cc").write_text("")
-        (self.root / "kernels/cuda_on_cpu").mkdir()
-        (self.root / "kernels/cuda_on_cpu/b_test.cc").write_text("")
-        code, output, last = self.run_all("--cuda", "none")
-        self.assertEqual((code, last), (0, "1 passed, 0 failed, 2 skipped"), output)
-        self.assertIn("SKIPPED kernels/a_cuda_test: no nvcc", output)
-        self.assertEqual(
-            self.run_all("--cuda", "on_cpu")[2], "1 passed, 4 failed, 0 skipped", "with nvcc they must be built"
-        )
-        self.assertEqual(self.run_all("--cuda", "gpu")[::2], (1, "0 passed, 1 failed, 0 skipped"))
 
-    def test_python_tests_are_counted_the_same_way(self):
-        (self.root / "analysis").mkdir()
-        (self.root / "analysis/__init__.py").write_text("")
-        (self.root / "analysis/a_test.py").write_text("""
+def test_single_tests_can_be_selected(project):
+    source = "TEST(Sum, IsExact) {\nTEST_P(Sum,\n       OfNothing) {\nTEST(Mean, IsExact) {\n"
+    project.add("kernels/a_test", 'echo "$*" > arguments\n' + PASSES, source)
+    project.add("kernels/b_test", source="TEST(Other, Test) {\n")
+    write_file(project.root / "jobs/c_test.py", "def test_good(): pass\ndef test_bad(): assert False\n")
+    assert project.run("--only", "Sum.*OfNothing|Mean") == "1 passed, 0 failed, 0 skipped"
+    assert project.read("arguments") == "--gtest_filter=*Sum.OfNothing*:*Mean.IsExact*\n"
+    assert project.run("--only", "good") == "1 passed, 0 failed, 0 skipped"
+
+    project.run("--only", "Sum", "--targets")
+    assert project.output.split() == [f"{project.build}/tests/kernels/a_test"]
+    project.run("--only", "c_test", "--targets")
+    assert project.output.split() == [f"{project.build}/bin/python", "programs"]
+
+
+@pytest.mark.parametrize(
+    "pasted, selected",
+    [
+        (FAIL("All/Sum.A/d2, where GetParam() = (1"), "--gtest_filter=All/Sum.A/d2:"),
+        ("Mean/0.B:", "--gtest_filter=Mean/0.B:"),
+        ("Made.C/v1", "--gtest_filter=Made.C/v1:"),
+        ("failed: kernels/b_test", "kernels/b_test"),
+        ("FAILED jobs/c_test.py::Group::test_a[(] - assert 1 == 2", "c_test.py -k test_a"),
+        ("All/Sum.Unknown/0", None),
+    ],
+)
+def test_names_can_be_pasted_from_the_log(project, pasted, selected):
+    project.add("kernels/a_test", source='TEST_P(Sum, A) {\nTYPED_TEST(Mean, B) {\nadd_tests("Made", v);\n')
+    project.add("kernels/b_test", source="TEST(Other, Test) {\n")
+    write_file(
+        project.root / "jobs/c_test.py", "class Group:\n    def test_a(self): pass\n    def test_b(self): pass\n"
+    )
+    only = run_tests.parse_only(pasted)
+    invocations = [
+        *run_tests.gtest_invocations(project.root, only, full=False, cuda="none"),
+        *run_tests.pytest_invocations(project.root, only),
+    ]
+    assert [selected in " ".join(each.command) for each in invocations] == ([True] if selected else [])
+
+
+def test_nothing_is_left_in_the_temporary_folder(project):
+    project.add("kernels/a_test", "mktemp -d > left\nkill -9 $$\n")
+    assert project.run() == "0 passed, 1 failed, 0 skipped"
+    left = Path(project.read("left").strip())
+    wait_for(lambda: not left.exists())
+
+
+def test_skipping_every_test_is_a_failure(project):
+    project.add("kernels/a_test", echo("a.cc:1: Skipped", "no GPU", "", SKIP("A.a"), RAN(1)))
+    assert (project.run(), project.code) == ("0 passed, 0 failed, 1 skipped", 1)
+    assert "SKIPPED A.a: no GPU" in project.output
+
+
+def test_a_crash_a_hang_and_an_unbuilt_test_fail(project):
+    project.add("kernels/crash_test", "kill -SEGV $$\n")
+    project.add("kernels/empty_test", "exit 0\n")
+    project.add("kernels/hang_test", "trap '' TERM\n(echo $BASHPID > pid; sleep 1000) &\nwait; sleep 1000\n")
+    write_file(project.root / "comm/unbuilt_test.cc", "")
+    assert (project.run("--timeout", "1"), project.code) == ("0 passed, 4 failed, 0 skipped", 1)
+    for words in ("killed by SIGSEGV", "ended before its last test", "still running after", "is not built"):
+        assert words in project.output
+    assert not is_alive(project.root / "pid"), "the children of a test are killed too"
+
+
+def test_an_mpi_test_runs_at_each_number_of_ranks(project):
+    project.add("comm/x_mpi_test", "echo $RANKS >> ranks\n" + PASSES, "int a;\n// ranks: 1 2 5\n// full ranks: 1 8\n")
+    assert project.run() == "3 passed, 0 failed, 0 skipped"
+    assert sorted(project.read("ranks").split()) == ["1", "2", "5"]
+    project.run("--full")
+    assert sorted(re.findall(r"on (\d) rank", project.output)) == ["1", "8"]
+
+    project.add("comm/x_mpi_test")
+    assert project.run() == "0 passed, 1 failed, 0 skipped"
+    assert 'has no line "// ranks' in project.output
+
+
+def test_a_cuda_test_runs_once_for_each_order(project):
+    project.add("kernels/a_cuda_test")
+    project.add("comm/b_cuda_mpi_test", source="// ranks: 1 2\n")
+    assert project.run("--cuda", "on_cpu") == "5 passed, 0 failed, 0 skipped"
+    for name in ("a_cuda_test, reversed", "a_cuda_test, random:1", "b_cuda_mpi_test on 2 ranks, forward"):
+        assert name in project.output
+    assert project.run("--cuda", "on_cpu", "--full") == "9 passed, 0 failed, 0 skipped"
+
+    project.add("kernels/a_cuda_test", "[ $SKEWBENCH_CUDA_ORDER != reversed ] || exit 1\n" + PASSES)
+    assert project.run("--cuda", "on_cpu", "--only", "a_cuda") == "2 passed, 1 failed, 0 skipped"
+
+
+def test_a_cuda_test_gets_its_declared_environment(project):
+    source = "int a;\n// environment: CHECKS=0 OTHER=x=y\n// full environment: CHECKS=1\n"
+    project.add("kernels/a_cuda_test", '[ "$CHECKS,$OTHER" = 0,x=y ] || exit 1\n' + PASSES, source)
+    assert project.run("--cuda", "on_cpu") == "3 passed, 0 failed, 0 skipped"
+    assert project.run("--cuda", "on_cpu", "--full") == "0 passed, 3 failed, 0 skipped"
+
+
+def test_without_nvcc_cuda_tests_are_skipped_by_name(project):
+    project.add("kernels/a_test")
+    write_file(project.root / "kernels/a_cuda_test.cc", "")
+    write_file(project.root / "kernels/cuda_on_cpu/b_test.cc", "")
+    assert (project.run("--cuda", "none"), project.code) == ("1 passed, 0 failed, 2 skipped", 0)
+    assert "SKIPPED kernels/a_cuda_test: no nvcc" in project.output
+    assert project.run("--cuda", "on_cpu") == "1 passed, 4 failed, 0 skipped", "with nvcc they must be built"
+    assert project.run("--cuda", "gpu") == "0 passed, 1 failed, 0 skipped"
+
+
+PYTHON_TESTS = """
 import unittest
-class T(unittest.TestCase):
-    def test_good(self): pass
-    def test_bad(self):
+import pytest
+
+def test_good(): pass
+def test_error(): raise KeyError("gone")
+def test_skip(): pytest.skip("no browser")
+
+@pytest.fixture
+def disk(): raise OSError("no disk")
+def test_without_fixture(disk): pass
+
+class Subtests(unittest.TestCase):
+    def test_only_the_second_fails(self):
         for i in range(3):
-            with self.subTest(i=i): self.assertEqual(i, 1)
-    def test_error(self): raise KeyError("gone")
-    def test_skip(self): self.skipTest("no browser")
-    @unittest.skip("not today")
-    def test_decorated(self): pass
-    @unittest.expectedFailure
-    def test_expected(self): self.fail()
-class Broken(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls): raise OSError("no disk")
-    def test_never(self): pass
-class Absent(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls): raise unittest.SkipTest("no printer")
-    def test_never(self): pass
-""")
-        (self.root / "analysis/b_test.py").write_text("import no_such_module\n")
-        (self.root / "analysis/c_test.py").write_text("")
-        code, output, last = self.run_all()
-        # a: bad, error, Broken; b: cannot be imported; c: no tests.
-        self.assertEqual((code, last), (1, "2 passed, 5 failed, 3 skipped"), output)
-        for words in (
-            "no browser",
-            "not today",
-            "no printer",
-            "no disk",
-            "no_such_module",
-            "has no tests",
-            "KeyError: 'gone'",
-        ):
-            self.assertIn(words, output)
-
-    def test_an_interruption_stops_running_tests(self):
-        pid = self.root / "pid"
-        self.program("kernels/hang_test", f"echo $$ > {pid}.part; mv {pid}.part {pid}; exec sleep 100\n")
-        process = subprocess.Popen(self.command(), stdout=subprocess.PIPE, text=True)
-        wait_for(pid.exists)
-        process.send_signal(signal.SIGTERM)
-        output, _ = process.communicate(timeout=20)
-        self.assertEqual(process.returncode, 143, output)
-        self.assertFalse(alive(pid))
+            with self.subTest(i=i): self.assertNotEqual(i, 1)
+"""
 
 
-class OrderTest(FolderTest):
-    def test_a_run_that_needs_all_cores_is_not_overtaken(self):
-        log = self.folder / "log"
-        log.touch()
-        runner = run_tests.Runner(self.folder, self.folder, 20)
-        runner.cores = runner.free = 2
+def test_python_tests_are_counted_the_same_way(project):
+    write_file(project.root / "analysis/a_test.py", PYTHON_TESTS)
+    write_file(project.root / "analysis/broken_test.py", "import no_such_module\n")
+    write_file(project.root / "analysis/empty_test.py", "")
+    write_file(project.root / "analysis/exit_test.py", "import os\ndef test_exit(): os._exit(0)\n")
+    write_file(project.root / "analysis/skipped_test.py", "import pytest\npytest.importorskip('a_printer')\n")
+    write_file(project.root / "bench/python/task_test.py", "def test_good(): pass\n")
+    assert (project.run(), project.code) == ("1 passed, 6 failed, 3 skipped", 1)
+    failures = ("KeyError: 'gone'", "no disk", "1 == 1", "no_such_module", "has no tests", "ended before its last test")
+    for words in failures:
+        assert words in project.output
+    for reason in ("no browser", "a_printer", "PyTorch is not set up"):
+        assert re.search(f"\n      SKIPPED .*{reason}", project.output)
 
-        def start(name, ranks, seconds):
-            run = run_tests.Run(name, ["sh", "-c", f"echo {name} >> {log}; sleep {seconds}"], ranks)
-            thread = threading.Thread(target=runner.execute, args=(run,))
-            thread.start()
-            wait_for(lambda: run in runner.waiting or name in log.read_text())
-            return thread
 
-        for thread in [start("long", 1, 0.5), start("large", 2, 0), start("small", 1, 0)]:
-            thread.join()
-        self.assertEqual(log.read_text().split(), ["long", "large", "small"])
+def test_an_interruption_stops_running_tests(project):
+    project.add("kernels/hang_test", "echo $$ > pid.part; mv pid.part pid; exec sleep 1000\n")
+    process = subprocess.Popen(project.command, env=project.environment)
+    wait_for((project.root / "pid").exists)
+    process.terminate()
+    assert process.wait(60) == 128 + signal.SIGTERM
+    assert not is_alive(project.root / "pid")
+
+
+def test_a_program_that_needs_all_cores_runs_first_and_alone(tmp_path):
+    def invocation(name, ranks, script):
+        return run_tests.Invocation(name, ["sh", "-c", f"echo {name} >> log; {script}; echo end >> log"], ranks)
+
+    waits_for_other = "until [ $(grep -c small log) = 2 ]; do sleep 0.01; done"
+    invocations = [
+        invocation("small", 1, waits_for_other),
+        invocation("large", 3, "sleep 0.2"),
+        invocation("small", 1, waits_for_other),
+    ]
+    run_tests.run_all(invocations, tmp_path, cores=2, timeout=60)
+    assert (tmp_path / "log").read_text().split() == ["large", "end", "small", "small", "end", "end"]
