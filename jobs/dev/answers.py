@@ -1,23 +1,26 @@
-"""Writes the known answers of results/answers.md: make answers
+"""Writes the known answers of results/answers.md: `make answers`.
 
-Runs every algorithm and method of `train --list` on the problem in results/answers.json. Writes the models to answers.csv, and the
-settings and mixing matrices back to answers.json.
+Runs every algorithm and method of `train --list` on the problem in results/answers.json. Writes the models to
+answers.csv, and the settings and mixing matrices back to answers.json.
 """
 
-import argparse
+from __future__ import annotations
+
+import functools
 import json
 import re
 import subprocess
-import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
+from dataclasses import dataclass
 
+import click
 import h5py
 import numpy as np
 
+from skewbench import Error
 from skewbench.jobs.run import launch
-from skewbench.paths import ROOT
+from skewbench.paths import ROOT, program
 
 RESULTS = ROOT / "results"
 STEPS = 20
@@ -51,7 +54,95 @@ CASES = {
 SETTINGS = ("lr", "lr-schedule", "optimizer", "momentum", "momentum-kind", "weight-decay", "codec", "stream")
 
 
-def typed(text):
+@dataclass
+class Trajectory:
+    """What the driver records of one run."""
+
+    models: np.ndarray  # [STEPS, workers, dimensions], after each step
+    edges: np.ndarray  # rows of phase, lane, from and to; none for the complete graph
+
+
+@dataclass
+class Answer:
+    """The settings of a method, with all defaults spelled out, and its models [STEPS, workers, dimensions]."""
+
+    settings: dict
+    models: np.ndarray
+
+
+def run_driver(*arguments: str) -> str:
+    """Returns the driver's output. Raises Error with its message if it fails."""
+    command = [program("train"), *arguments]
+    done = subprocess.run(command, env=launch.environment(), capture_output=True, text=True, timeout=200)
+    if done.returncode != 0:
+        raise Error(f"train {' '.join(arguments)}: {done.stderr.strip() or done.stdout.strip()}")
+    return done.stdout
+
+
+@functools.cache
+def listed(kind: str) -> dict[str, str]:
+    """Returns {name: description} of one kind of `train --list`."""
+    rows = [line.split("\t") for line in run_driver("--list").splitlines()]
+    return {name: description for row_kind, name, description in rows if row_kind == kind}
+
+
+def defaults(kind: str, prefix: str = "") -> dict[str, str]:
+    """Returns the defaults of the options, or of the parameters whose names start with `prefix`."""
+    values = {}
+    for name, description in listed(kind).items():
+        default = re.search(r"\(default: (.*?)(, in .*)?\)$", description)
+        if default and name.startswith(prefix):
+            values[name.removeprefix(prefix)] = default[1]
+    return values
+
+
+def all_cases() -> dict[str, str]:
+    """Returns {method: what follows --algorithm}, sorted by name."""
+    cases = {name: name for name in listed("algorithm")}
+    for name, description in listed("method").items():
+        cases[name] = re.match(r"--algorithm ([^(]*)", description)[1]
+    cases.update(CASES)
+    return {name: cases[name] for name in sorted(cases, key=str.lower)}
+
+
+def train(problem: dict, options: dict) -> Trajectory:
+    """Trains on the quadratics of `problem`, which has the arrays A, b and x0."""
+    with tempfile.TemporaryDirectory() as folder:
+        with h5py.File(f"{folder}/problem.h5", "w") as file:
+            for name, values in problem.items():
+                file[name] = np.array(values, float)
+        options = {
+            **options,
+            "dataset": f"file:{folder}/problem.h5",
+            "model": "quadratics",
+            "workers": len(problem["b"]),
+            "epochs": STEPS,
+            "eval-every": STEPS,
+            "out": f"{folder}/run.h5",
+        }
+        arguments = ["--trajectory"]
+        for name, value in options.items():
+            arguments += [f"--{name}", str(value)]
+        run_driver(*arguments)
+        with h5py.File(f"{folder}/run.h5") as file:
+            return Trajectory(models=file["trajectory"][1:], edges=file["topology/edges"][()])
+
+
+def mixing_matrices(workers: int, graph: str) -> list:
+    """Returns one period of the matrices that the driver applies for "TOPOLOGY WEIGHTS"."""
+    topology, weights = graph.split()
+    # Each local step lands on a unit vector, so the models after mixing are the matrix itself.
+    problem = {"A": [np.eye(workers)] * workers, "b": np.eye(workers), "x0": np.zeros(workers)}
+    plain_gossip = {"algorithm": "d_psgd", "lr": 1, "momentum": 0, "weight-decay": 0}
+    trajectory = train(problem, {**plain_gossip, "topology": topology, "weights": weights})
+    phases, lanes = trajectory.edges[:, 0], trajectory.edges[:, 1]
+    if lanes.any():
+        raise Error(f"{topology} splits a model over several graphs; choose another topology in CASES")
+    period = phases.max(initial=0) + 1
+    return (trajectory.models[:period].round(14) + 0.0).tolist()  # adding zero turns -0.0 into 0.0
+
+
+def parse_value(text: str) -> float | str:
     """Returns a number if the text is one, otherwise the text."""
     try:
         return json.loads(text)
@@ -59,150 +150,104 @@ def typed(text):
         return text
 
 
-class Driver:
-    """Runs build/bin/train with options given as {name: text}."""
-
-    def __init__(self, build):
-        self.program, self.environment = Path(build) / "bin/train", launch.environment()
-        self.listed = [line.split("\t") for line in self.run({}, "--list").splitlines()]
-
-    def run(self, options, *flags):
-        """Returns the output. Raises RuntimeError with the driver's message if it fails."""
-        words = [word for name, value in options.items() for word in (f"--{name}", str(value))]
-        done = subprocess.run(
-            [self.program, *words, *flags], env=self.environment, capture_output=True, text=True, timeout=200
-        )
-        if done.returncode:
-            raise RuntimeError(f"train {' '.join(words)}: {done.stderr.strip() or done.stdout.strip()}")
-        return done.stdout
-
-    def defaults(self, kind, prefix=""):
-        """Returns {name: default} of the options, or of the parameters whose names start with `prefix`."""
-        return {
-            name[len(prefix) :]: found[1]
-            for of, name, text in self.listed
-            if of == kind and name.startswith(prefix) and (found := re.search(r"\(default: (.*?)(, in .*)?\)$", text))
-        }
-
-    def cases(self):
-        """Returns {method: what follows --algorithm}."""
-        cases = {name: name for kind, name, _ in self.listed if kind == "algorithm"}
-        cases |= {
-            name: re.match(r"--algorithm ([^(]*)", text)[1] for kind, name, text in self.listed if kind == "method"
-        }
-        return dict(sorted((cases | CASES).items(), key=lambda case: case[0].lower()))
-
-    def train(self, problem, options):
-        """Returns the models after each step, [STEPS, n, d], and the edges as rows of phase, lane, from and to (none for complete)."""
-        with tempfile.TemporaryDirectory() as folder:
-            with h5py.File(f"{folder}/problem.h5", "w") as file:
-                file.update({name: np.array(values, float) for name, values in problem.items()})
-            self.run(
-                options
-                | {
-                    "dataset": f"file:{folder}/problem.h5",
-                    "model": "quadratics",
-                    "workers": len(problem["b"]),
-                    "epochs": STEPS,
-                    "eval-every": STEPS,
-                    "out": f"{folder}/run.h5",
-                },
-                "--trajectory",
-            )
-            with h5py.File(f"{folder}/run.h5") as file:
-                return file["trajectory"][1:], file["topology/edges"][()]
+def parameter_defaults(algorithm: str, given: dict[str, str]) -> dict[str, str]:
+    """Returns the defaults of an algorithm, and those of the algorithm that it runs over."""
+    values = defaults("parameter", f"{algorithm}:")
+    if "over" in values:
+        inner_algorithm = given.get("over", values["over"])
+        values.update(defaults("parameter", f"{inner_algorithm}:"))
+    return values
 
 
-def mixing_matrices(driver, n, graph):
-    """Returns one period of the matrices that the driver applies. Each local step lands on a unit vector, so the models are W itself."""
-    topology, weights = graph.split()
-    x, edges = driver.train(
-        {"A": [np.eye(n)] * n, "b": np.eye(n), "x0": np.zeros(n)},
-        {"algorithm": "d_psgd", "topology": topology, "weights": weights, "lr": 1, "momentum": 0, "weight-decay": 0},
-    )
-    if edges[:, 1].any():
-        raise RuntimeError(f"{topology} splits a model over several graphs; choose another topology in CASES")
-    return (x[: edges[:, 0].max(initial=0) + 1].round(14) + 0.0).tolist()
-
-
-def run_case(driver, problem, case):
-    """Returns the settings, with all defaults spelled out, and the models. Returns None for an algorithm that needs images."""
-    algorithm, *words = case.split()
-    name, _, given = algorithm.partition(":")
-    given, defaults = (
-        dict(pair.split("=") for pair in given.split(",") if pair),
-        driver.defaults("parameter", f"{name}:"),
-    )
-    if "over" in defaults:
-        defaults |= driver.defaults("parameter", f"{(defaults | given)['over']}:")
-    if "every" in defaults and "epochs" not in given:
+def run_case(problem: dict, case: str) -> Answer | None:
+    """Runs "ALGORITHM:PARAMETERS OPTIONS". Returns None for an algorithm that needs images."""
+    specification, *words = case.split()
+    algorithm, _, pairs = specification.partition(":")
+    given = dict(pair.split("=") for pair in pairs.split(",") if pair)
+    parameters = parameter_defaults(algorithm, given)
+    if "every" in parameters and "epochs" not in given:
         given["every"] = SHORT_PERIOD
-    options = COMMON | {option[2:]: value for option, value in zip(words[::2], words[1::2])}
-    options["algorithm"] = f"{name}:{','.join(map('='.join, given.items()))}".rstrip(":")
-    while True:
-        try:
-            x, _ = driver.train(problem, options)
-            break
-        except RuntimeError as error:
-            if "works on images" in str(error):
-                return None
-            if "topology" in options or not (suggested := re.search(r"try --topology (\w+)", str(error))):
-                raise
-            options["topology"] = suggested[1]
-    shown, options = dict.fromkeys([*SETTINGS, *options]), driver.defaults("option") | options
-    settings = {
-        option: typed(options[option]) for option in shown if option not in ("algorithm", "topology", "weights")
-    }
-    parameters = {key: typed(value) for key, value in (defaults | given).items()}
-    return {
-        "algorithm": name,
-        "parameters": parameters,
-        "graph": f"{options['topology']} {options['weights']}",
-        **settings,
-    }, x
+    parameters.update(given)
 
-
-def compute(build):
-    """Returns the contents of answers.json, and {method: models [STEPS, n, d]}."""
-    driver, problem = Driver(build), json.loads((RESULTS / "answers.json").read_text())["problem"]
-    cases = driver.cases()
-    with ThreadPoolExecutor(4) as pool:  # a run spends most of its time waiting for MPI to start
-        runs = {
-            name: run
-            for name, run in zip(cases, pool.map(lambda case: run_case(driver, problem, case), cases.values()))
-            if run
-        }
-        graphs = sorted({settings["graph"] for settings, _ in runs.values()})
-        matrices = dict(zip(graphs, pool.map(lambda graph: mixing_matrices(driver, len(problem["b"]), graph), graphs)))
-    methods = {name: settings for name, (settings, _) in runs.items()}
-    return {"problem": problem, "graphs": matrices, "methods": methods}, {name: x for name, (_, x) in runs.items()}
-
-
-def write(description, models):
-    """Writes answers.json with one entry per line, and answers.csv with one step per line."""
-    sections = [
-        f' "{name}": {{\n' + ",\n".join(f'  "{key}": {json.dumps(value)}' for key, value in section.items()) + "\n }"
-        for name, section in description.items()
-    ]
-    (RESULTS / "answers.json").write_text("{\n" + ",\n".join(sections) + "\n}\n")
-    rows = [["method", "step", *(f"x{i}_{k}" for i, k in np.ndindex(np.shape(description["problem"]["b"])))]]
-    for name, steps in models.items():
-        rows += [
-            [name, str(step), *(str(round(value, 9)) for value in x.ravel().tolist())]
-            for step, x in enumerate(steps, start=1)
-        ]
-    (RESULTS / "answers.csv").write_text("".join(",".join(row) + "\n" for row in rows))
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--build", default="build", help="the build folder [build]")
+    options = dict(COMMON)
+    for option, value in zip(words[::2], words[1::2]):
+        options[option.removeprefix("--")] = value
+    pairs = ",".join(f"{name}={value}" for name, value in given.items())
+    options["algorithm"] = f"{algorithm}:{pairs}" if pairs else algorithm
     try:
-        description, models = compute(parser.parse_args().build)
-    except (RuntimeError, OSError) as error:
-        sys.exit(f"answers: {error}")
-    write(description, models)
-    print(f"results/answers.csv: {STEPS} steps of {len(models)} methods")
+        trajectory = train(problem, options)
+    except Error as error:
+        if "works on images" in str(error):
+            return None
+        suggestion = re.search(r"try --topology (\w+)", str(error))
+        if "topology" in options or not suggestion:
+            raise
+        return run_case(problem, f"{case} --topology {suggestion[1]}")
+    return Answer(describe(algorithm, parameters, options), trajectory.models)
+
+
+def describe(algorithm: str, parameters: dict[str, str], options: dict[str, str]) -> dict:
+    """Returns a method's entry in answers.json."""
+    values = {**defaults("option"), **options}
+    settings = {
+        "algorithm": algorithm,
+        "parameters": {name: parse_value(value) for name, value in parameters.items()},
+        "graph": f"{values['topology']} {values['weights']}",
+    }
+    for name in (*SETTINGS, *options):
+        if name not in ("algorithm", "topology", "weights"):
+            settings[name] = parse_value(values[name])
+    return settings
+
+
+def compute() -> tuple[dict, dict[str, np.ndarray]]:
+    """Returns the contents of answers.json, and {method: models [STEPS, workers, dimensions]}."""
+    problem = json.loads((RESULTS / "answers.json").read_text())["problem"]
+    workers = len(problem["b"])
+    cases = all_cases()
+    with ThreadPoolExecutor(4) as pool:  # a run spends most of its time waiting for MPI to start
+        results = pool.map(functools.partial(run_case, problem), cases.values())
+        answers = {name: answer for name, answer in zip(cases, results) if answer}
+        graphs = sorted({answer.settings["graph"] for answer in answers.values()})
+        matrices = pool.map(functools.partial(mixing_matrices, workers), graphs)
+    description = {
+        "problem": problem,
+        "graphs": dict(zip(graphs, matrices)),
+        "methods": {name: answer.settings for name, answer in answers.items()},
+    }
+    return description, {name: answer.models for name, answer in answers.items()}
+
+
+def write_json(description: dict) -> None:
+    """Writes answers.json with one entry per line."""
+    sections = []
+    for name, section in description.items():
+        entries = ",\n".join(f'  "{key}": {json.dumps(value)}' for key, value in section.items())
+        sections.append(f' "{name}": {{\n{entries}\n }}')
+    (RESULTS / "answers.json").write_text("{\n" + ",\n".join(sections) + "\n}\n")
+
+
+def write_csv(models: dict[str, np.ndarray], shape: tuple[int, int]) -> None:
+    """Writes answers.csv with one step per line. `shape` is (workers, dimensions)."""
+    columns = [f"x{worker}_{dimension}" for worker, dimension in np.ndindex(shape)]
+    lines = [",".join(["method", "step", *columns])]
+    for name, steps in models.items():
+        for step, values in enumerate(steps, start=1):
+            cells = [str(round(value, 9)) for value in values.ravel().tolist()]
+            lines.append(",".join([name, str(step), *cells]))
+    (RESULTS / "answers.csv").write_text("\n".join(lines) + "\n")
+
+
+@click.command()
+def main() -> None:
+    """Rewrite results/answers.csv and results/answers.json."""
+    try:
+        description, models = compute()
+    except Error as error:
+        raise click.ClickException(str(error)) from None
+    write_json(description)
+    write_csv(models, np.shape(description["problem"]["b"]))
+    click.echo(f"results/answers.csv: {STEPS} steps of {len(models)} methods")
 
 
 if __name__ == "__main__":

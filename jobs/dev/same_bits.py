@@ -1,106 +1,118 @@
-"""Checks that a change leaves results as they were: make same-bits REVISION=main
+"""Checks that a change leaves results as they were: `make same-bits REVISION=main`.
 
-Builds the revision in a git worktree and runs ten cases with both drivers, on the host and on CUDA kernels translated for the CPU.
-Every dataset of the results must have the same bits, except for measured times.
+Runs ten cases with two drivers. Every dataset of their results must have the same bits, except for measured times.
 """
 
-import argparse
+from __future__ import annotations
+
 import os
+import shlex
 import subprocess
 import sys
 import tempfile
+from dataclasses import dataclass
 from pathlib import Path
 
+import click
 import h5py
 
-from skewbench.paths import ROOT
+from skewbench.jobs.run import launch
+from skewbench.paths import BUILD, ROOT
 
-COMMON = "--dataset synthetic:12x12x3,4,96,8 --batch 3 --epochs 3steps --eval-every 3steps --lr 0.01 --skew dirichlet:1 --trajectory"
-CASES = [  # ranks, algorithm, model, further options
-    (1, "d_psgd", "lenet", "--norm none --workers 3 --augment mirror+crop:2"),
-    (2, "relaysgd", "lenet5", "--norm group --workers 4 --topology binary_tree --drop 0.2"),
-    (2, "qg_dsgdm_n", "resnet20", "--norm evo_norm_first --workers 2 --topology chain"),
-    (3, "gradient_tracking", "lenet5", "--norm batch --workers 4 --running-stats mixed --pixels 0..1"),
-    (1, "all_reduce_sgd", "alexnet", "--norm none --workers 2 --topology complete --optimizer adam"),
-    (2, "sgp", "mlp", "--workers 4 --topology exponential_one_peer"),
-    (2, "choco", "mlp", "--workers 4 --codec top_k"),
-    (1, "fedavg:every=2", "lenet5", "--norm batch_renorm --workers 3 --topology complete"),
-    (3, "dgc", "logistic", "--workers 3 --topology complete"),
-    (2, "splitnn", "lenet5", "--norm batch --running-stats frozen --workers 3 --topology star"),
+DRIVERS = {"host": "bin/train", "cuda": "cuda_on_cpu/bin/train"}  # below a build folder
+COMMON_OPTIONS = (
+    "--dataset synthetic:12x12x3,4,96,8 --skew dirichlet:1 --batch 3 --lr 0.01 "
+    "--epochs 3steps --eval-every 3steps --trajectory"
+)
+
+
+@dataclass(frozen=True)
+class Example:
+    """A short training that both drivers run."""
+
+    ranks: int
+    algorithm: str
+    model: str
+    options: str
+
+
+EXAMPLES = [
+    Example(1, "d_psgd", "lenet", "--norm none --workers 3 --augment mirror+crop:2"),
+    Example(2, "relaysgd", "lenet5", "--norm group --workers 4 --topology binary_tree --drop 0.2"),
+    Example(2, "qg_dsgdm_n", "resnet20", "--norm evo_norm_first --workers 2 --topology chain"),
+    Example(3, "gradient_tracking", "lenet5", "--norm batch --workers 4 --running-stats mixed --pixels 0..1"),
+    Example(1, "all_reduce_sgd", "alexnet", "--norm none --workers 2 --topology complete --optimizer adam"),
+    Example(2, "sgp", "mlp", "--workers 4 --topology exponential_one_peer"),
+    Example(2, "choco", "mlp", "--workers 4 --codec top_k"),
+    Example(1, "fedavg:every=2", "lenet5", "--norm batch_renorm --workers 3 --topology complete"),
+    Example(3, "dgc", "logistic", "--workers 3 --topology complete"),
+    Example(2, "splitnn", "lenet5", "--norm batch --running-stats frozen --workers 3 --topology star"),
 ]
 
 
-def run(*command):
-    """Returns the output of a command. Exits with that output if the command fails."""
+def run(*command: object) -> str:
+    """Returns the output of a command. Ends the program with that output if the command fails."""
+    words = [str(word) for word in command]
     done = subprocess.run(
-        list(map(str, command)), cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        words, cwd=ROOT, env=launch.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     )
-    if done.returncode:
-        sys.exit(f"{done.stdout}same_bits: '{' '.join(done.args)}' ended with exit code {done.returncode}")
+    if done.returncode != 0:
+        raise click.ClickException(f"`{shlex.join(words)}` ended with exit code {done.returncode}:\n{done.stdout}")
     return done.stdout.strip()
 
 
-def build_revision(revision, build, with_cuda):
-    """Returns the build folder of a revision, with its driver up to date."""
-    tree = build / "same_bits" / run("git", "rev-parse", "--short=12", "--verify", f"{revision}^{{commit}}")
-    if not tree.exists():
-        run("git", "worktree", "add", "--force", "--detach", tree, tree.name)
-    print(f"building {tree.name}", flush=True)
-    targets = ["build/cuda_on_cpu/bin/train"] if with_cuda else ["NVCC="]
-    run("make", "-C", tree, f"-j{len(os.sched_getaffinity(0))}", "BUILD=build", "build/bin/train", *targets)
-    return tree / "build"
+def build_revision(revision: str, devices: list[str]) -> Path:
+    """Builds the drivers of a revision in a git worktree, and returns its build folder."""
+    commit = run("git", "rev-parse", "--short=12", "--verify", f"{revision}^{{commit}}")
+    worktree = BUILD / "same_bits" / commit
+    if not worktree.exists():
+        run("git", "worktree", "add", "--force", "--detach", worktree, commit)
+    click.echo(f"building {commit}")
+    arguments = [f"build/{DRIVERS[device]}" for device in devices]
+    if "cuda" not in devices:
+        arguments.append("NVCC=")
+    run("make", "-C", worktree, f"-j{launch.cores()}", "BUILD=build", *arguments)
+    return worktree / "build"
 
 
-def train(build, device, ranks, algorithm, model, options):
-    """Runs a case and returns {dataset: bytes}."""
-    found = {}
+def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
+    """Returns the bytes of each dataset of the result. Starts the driver itself, so any revision's will do."""
+    driver = build / DRIVERS[device]
+    options = f"--device {device} --algorithm {example.algorithm} --model {example.model} {example.options}"
     with tempfile.TemporaryDirectory() as folder:
-        run(
-            ROOT / "jobs/train",
-            "--build",
-            build / "cuda_on_cpu" if device == "cuda" else build,
-            "--ranks",
-            ranks,
-            "--device",
-            device,
-            "--algorithm",
-            algorithm,
-            "--model",
-            model,
-            *COMMON.split(),
-            *options.split(),
-            "--out",
-            f"{folder}/run.h5",
-        )
-        with h5py.File(f"{folder}/run.h5") as file:
-            file.visititems(
-                lambda name, item: found.update({name: item[()].tobytes()}) if isinstance(item, h5py.Dataset) else None
-            )
-    return {name: bits for name, bits in found.items() if not name.startswith("seconds_")}
+        result = Path(folder, "run.h5")
+        command = [driver, *COMMON_OPTIONS.split(), *options.split(), "--out", result]
+        run(*launch.find_launcher(driver).start(command, example.ranks, bind=False))
+        with h5py.File(result) as file:
+            names = []
+            file.visit(names.append)
+            datasets = [name for name in names if isinstance(file[name], h5py.Dataset)]
+            return {name: file[name][()].tobytes() for name in datasets if not name.startswith("seconds_")}
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("revision", help="a git revision, or its build folder")
-    parser.add_argument(
-        "--build", default="build", type=lambda text: Path(text).resolve(), help="the build folder [build]"
-    )
-    parser.add_argument(
-        "--devices", nargs="+", choices=("host", "cuda"), default=["host"], help="where the cases run [host]"
-    )
-    options = parser.parse_args()
+def compare(other_build: Path, device: str, example: Example) -> bool:
+    """Prints and returns whether both drivers give the same bits."""
+    before = train(other_build, device, example)
+    after = train(BUILD, device, example)
+    different = sorted(name for name in before | after if before.get(name) != after.get(name))
+    verdict = f"DIFFERENT: {', '.join(different)}" if different else f"same bits in {len(before)} datasets"
+    click.echo(f"{device:<6}{example.algorithm:<19}{example.model:<10}ranks {example.ranks}  {verdict}")
+    return not different
+
+
+@click.command()
+@click.argument("revision")
+@click.option("--cuda", is_flag=True, help="Also compare the CUDA kernels, translated for the CPU.")
+def main(revision: str, cuda: bool) -> None:
+    """Compare ten runs with those of REVISION, which is a git revision or its build folder."""
     os.environ.setdefault("SKEWBENCH_CUDA_CHECKS", "0")  # the tests check memory accesses; here that only costs time
-    before, failed = Path(options.revision).resolve(), 0
-    if not (before / "bin/train").exists():
-        before = build_revision(options.revision, options.build, "cuda" in options.devices)
-    for device in options.devices:
-        for case in CASES:
-            old, present = (train(build, device, *case) for build in (before, options.build))
-            different = sorted(name for name in old | present if old.get(name) != present.get(name))
-            verdict = f"DIFFERENT: {', '.join(different)}" if different else f"same bits in {len(old)} datasets"
-            print(f"{device:<6}{case[1]:<19}{case[2]:<10}ranks {case[0]}  {verdict}", flush=True)
-            failed += bool(different)
-    sys.exit(f"same_bits: {failed} cases differ" if failed else 0)
+    devices = ["host", "cuda"] if cuda else ["host"]
+    other_build = Path(revision).resolve()
+    if not (other_build / DRIVERS["host"]).exists():
+        other_build = build_revision(revision, devices)
+    same = [compare(other_build, device, example) for device in devices for example in EXAMPLES]
+    if not all(same):
+        sys.exit(f"same_bits: {same.count(False)} cases differ")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """The pytest plugin of all Python tests; pyproject.toml loads it.
 
-It prepares the environment of child processes, and adds the marks `full` and `cuda` and the fixture `cli`.
+It prepares the environment of child processes, and adds the marks `full`, `cuda` and `git` and the fixture `cli`.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from skewbench.paths import ROOT
 # run_tests.py sets both variables. Plain pytest assumes that the kernels were built if nvcc is installed.
 IS_FULL = bool(os.environ.get("SKEWBENCH_TEST_FULL"))
 HAS_CUDA = os.environ.get("SKEWBENCH_TEST_CUDA", "on_cpu" if shutil.which("nvcc") else "none") != "none"
+HAS_GIT = bool(shutil.which("git")) and (ROOT / ".git").exists()
 TIMEOUT = 200  # seconds; only keeps a broken test from hanging
 
 
@@ -54,6 +55,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """Lets child processes import this clone's package and start MPI. None of them outlives pytest."""
     config.addinivalue_line("markers", "full: a long test, which only `make test-full` runs")
     config.addinivalue_line("markers", "cuda: needs the CUDA kernels, translated for the CPU")
+    config.addinivalue_line("markers", "git: needs git and a clone, not an unpacked archive")
     os.environ.update(launch.environment())
     folders = [str(ROOT / "bench/python"), os.environ.get("PYTHONPATH")]
     os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
@@ -66,3 +68,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.skip(reason="`make test-full` runs it"))
         if item.get_closest_marker("cuda") and not HAS_CUDA:
             item.add_marker(pytest.mark.skip(reason="no nvcc: CUDA kernels are not built"))
+        if item.get_closest_marker("git") and not HAS_GIT:
+            item.add_marker(pytest.mark.skip(reason="this is not a git clone, or git is not installed"))

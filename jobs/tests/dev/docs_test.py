@@ -11,6 +11,8 @@ from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.dev import docs, repository
 from skewbench.paths import ROOT, program
 
+pytestmark = pytest.mark.git
+
 
 @pytest.fixture
 def clone(tmp_path):

@@ -1,125 +1,158 @@
-"""Tests each rule of lint.py with a file that violates it and one that does not."""
+"""Checks the repository as `make lint` does, and tests each rule with a file that breaks it and one that does not."""
 
+import shutil
 import subprocess
-import sys
-from pathlib import Path
 
-from skewbench.analysis.tests.fixture import FolderTest, capture, write_file
-from skewbench.jobs.dev import lint
+import pytest
 
-HOME = "/home/somebody/data"
-UNFINISHED = "TODO"
+from skewbench.analysis.tests.fixture import write_file
+from skewbench.jobs.dev import layers, lint
+from skewbench.paths import ROOT
 
 
-class RuleTest(FolderTest):
-    def violations(self, path, text):
-        file = write_file(self.folder / path, text)
-        readme = file.parent / "README.md"
-        readme.write_text("A folder.\n")
-        return lint.lint(self.folder, {path, str(readme.relative_to(self.folder))})
-
-    def assert_broken(self, path, text, line, message):
-        found, _ = self.violations(path, text)
-        self.assertEqual(len(found), 1, found)
-        self.assertRegex(found[0], f"^{path}:{line}: .*{message}")
-
-    def assert_clean(self, path, text):
-        self.assertEqual(self.violations(path, text)[0], [])
-
-    def test_include_rules(self):
-        allowed = [
-            ("kernels/conv2d/conv2d_host.cc", "kernels/base/error.h"),
-            ("kernels/conv2d/conv2d_host.cc", "kernels/conv2d/conv2d.h"),
-            ("comm/gossip/gossip.cc", "comm/exchange/exchange.h"),
-            ("comm/gossip/gossip.cc", "comm/topology/topology.h"),  # through the exchange
-            ("comm/gossip/gossip.cc", "kernels/mix/mix.h"),
-            ("comm/exchange/exchange.cc", "mpi.h"),
-            ("bench/train/algorithms/d_psgd.cc", "comm/gossip/gossip.h"),
-            ("bench/train/train_main.cc", "bench/train/settings/options.h"),
-            ("bench/train/train_main.cc", "partitions/split.h"),
-        ]
-        forbidden = [
-            ("kernels/base/error.cc", "kernels/mix/mix.h"),
-            ("kernels/conv2d/conv2d_host.cc", "kernels/mix/mix.h"),
-            ("kernels/conv2d/conv2d_host.cc", "mpi.h"),
-            ("comm/topology/topology.cc", "comm/exchange/exchange.h"),
-            ("comm/topology/topology.cc", "mpi.h"),
-            ("comm/codec/codec.cc", "mpi.h"),
-            ("comm/codec/codec.cc", "comm/exchange/exchange.h"),
-            ("comm/gossip/gossip.cc", "comm/relaysum/relaysum.h"),
-            ("comm/gossip/gossip.cc", "partitions/split.h"),
-            ("comm/gossip/gossip_test.cc", "bench/train/context.h"),
-            ("partitions/split.cc", "comm/topology/topology.h"),
-            ("partitions/split.cc", "mpi.h"),
-        ]
-        for path, header in allowed:
-            with self.subTest(path=path, header=header):
-                self.assert_clean(path, f'#include "{header}"\n')
-        for path, header in forbidden:
-            with self.subTest(path=path, header=header):
-                self.assert_broken(path, f"#include <vector>\n#include <{header}>\n", 2, "must not include")
-        self.assert_broken("comm/gossip/gossip.cc", '#include "gossip.h"\n', 1, "relative to the top")
-
-    def test_import_rules(self):
-        self.assert_clean("jobs/a.py", "from analysis import b\n")
-        for line in ("import jobs", "from jobs import a", "from jobs.a import f", "def f(): import jobs.a"):
-            self.assert_broken("analysis/b_test.py", line, 1, "must not import jobs")
-        self.assert_clean("bench/python/a_test.py", "import analysis, skewbench\n")
-        self.assert_broken("bench/python/a.py", "import analysis\n", 1, "must not import analysis")
-        self.assert_broken("jobs/c.py", "import skewbench\n", 1, "must not import skewbench")
-        self.assert_broken("jobs/c.py", "sys.path.insert(0, '..')\n", 1, "import path")
-        self.assert_clean("jobs/a.py", "from jobs import c\n")
-        self.assert_clean("jobs/c.py", "def f():\n    from jobs.a import g\n")
-        self.assertRegex(lint.lint(self.folder, {"jobs/a.py", "jobs/c.py"})[0][0], "import cycle: .*jobs.c")
-
-    def test_names(self):
-        self.assert_broken("kernels/mix/Mix.cc", "", 1, "snake_case")
-        self.assert_broken("kernels/mix/mix_fast.cc", "", 1, "'fast'")
-        self.assert_broken("kernels/mix/mix.cc", "int a;\nvoid mix_new(int);\n", 2, "mix_new")
-        self.assert_broken("kernels/mix/mix.h", "struct FinalMix {};\n", 1, "FinalMix")
-        self.assert_broken("jobs/run.py", "def opt_run():\n    pass\n", 1, "opt_run")
-        self.assert_clean(
-            "kernels/mix/mix.cc",
-            "auto p = new (place) int;  // a new_thing(x)\nstruct Breakfast final {};\nfinalize(p);\n",
-        )
-
-    def test_places(self):
-        self.assert_broken("kernels/mix/mix.py", "", 1, "Python belongs")
-        self.assert_broken("tools/README.md", "words\n", 1, "tools does not belong")
-        found, _ = lint.lint(Path("/nowhere"), set())
-        self.assertEqual(found, [])
-        (self.folder / "Makefile").write_text("")
-        self.assertEqual(lint.lint(self.folder, {"Makefile"})[0], ["README.md:1: is missing; every folder needs one"])
-
-    def test_text(self):
-        self.assert_broken("jobs/run.py", f"a = 1\nb = '{HOME}'\n", 2, "machine-specific path")
-        self.assert_broken("results/rows.csv", f"1,{HOME}\n", 1, "machine-specific path")
-        self.assert_broken("comm/gossip/gossip.cc", "int a; \n", 1, "trailing whitespace")
-        self.assert_broken("comm/gossip/gossip.cc", "\tint a;\n", 1, "a tab")
-        self.assert_broken("jobs/run.py", f"# {UNFINISHED}: later\n", 1, "marks unfinished work")
-        self.assert_clean("jobs/run.py", f"a = 'https://example.org/home'\nb = 'analysis{HOME}'\n")
-
-    def test_lengths(self):
-        self.assert_broken("jobs/run.py", "a = 1\n" * 501, 501, "501 lines")
-        found, warnings = self.violations("jobs/run.py", "a = 1\n" * 301)
-        self.assertEqual((found, len(warnings)), ([], 1))
-        self.assertEqual(self.violations("jobs/run.py", "a = 1\n" * 300), ([], []))
-
-    def test_an_mpi_test_names_its_ranks(self):
-        self.assert_broken("comm/gossip/gossip_mpi_test.cc", "int a;\n", 1, "ranks")
-        self.assert_clean("comm/gossip/gossip_mpi_test.cc", "// ranks: 1 2 3\nint a;\n")
+@pytest.fixture
+def clone(tmp_path):
+    subprocess.run(["git", "init", "-q", tmp_path], check=True)
+    return tmp_path
 
 
-class ProgramTest(FolderTest):
-    def test_untracked_files_are_checked_unless_ignored(self):
-        subprocess.run(["git", "init", "-q", self.folder], check=True)
-        (self.folder / "README.md").write_text("A project.\n")
-        (self.folder / ".gitignore").write_text("build/\n")
-        (self.folder / "build").mkdir()
-        (self.folder / "build/x.py").write_text("\t\n")
-        command = [sys.executable, lint.__file__, "--root", self.folder]
-        self.assertEqual(capture(command), (0, "2 files, 0 violations\n"))
-        (self.folder / "notes.md").write_text("words \n")
-        code, output = capture(command)
-        self.assertEqual(code, 1)
-        self.assertIn("notes.md:1: trailing whitespace", output)
+@pytest.fixture(params=["ruff", "clang-format"])
+def tool(request):
+    if not lint.find_tool(request.param):
+        pytest.skip(f"{request.param} is not installed; `make lint` installs it")
+    return request.param
+
+
+@pytest.mark.git
+def test_the_repository_follows_its_rules():
+    violations = lint.check_rules(ROOT)
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.git
+def test_the_repository_is_formatted(tool):
+    violations = lint.check_with_tool(ROOT, tool)
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.git
+def test_the_tools_notice_bad_code(clone, tool):
+    for name in ("pyproject.toml", ".clang-format"):
+        shutil.copy(ROOT / name, clone)
+    write_file(clone / "jobs/spaces.py", "a = ( 1 )\n")
+    write_file(clone / "jobs/hints.py", "def public(a):\n    return a\n")
+    write_file(clone / "comm/spaces.cc", "int   a;\n")
+    printed = "\n".join(lint.check_with_tool(clone, tool))
+    for name in {"ruff": ["spaces.py", "hints.py"], "clang-format": ["spaces.cc"]}[tool]:
+        assert name in printed
+
+
+@pytest.mark.parametrize(
+    "path, header",
+    [
+        ("kernels/conv2d/conv2d_host.cc", "kernels/base/error.h"),
+        ("kernels/conv2d/conv2d_host.cc", "kernels/conv2d/conv2d.h"),
+        ("comm/gossip/gossip.cc", "comm/exchange/exchange.h"),
+        ("comm/gossip/gossip.cc", "comm/topology/topology.h"),  # through the exchange
+        ("comm/gossip/gossip.cc", "kernels/mix/mix.h"),
+        ("comm/exchange/exchange.cc", "mpi.h"),
+        ("bench/train/algorithms/d_psgd.cc", "comm/gossip/gossip.h"),
+        ("bench/train/train_main.cc", "bench/train/settings/options.h"),
+        ("bench/train/train_main.cc", "partitions/split.h"),
+    ],
+)
+def test_allowed_includes(path, header):
+    assert list(layers.check_includes(path, f'#include "{header}"\n')) == []
+
+
+@pytest.mark.parametrize(
+    "path, header",
+    [
+        ("kernels/base/error.cc", "kernels/mix/mix.h"),
+        ("kernels/conv2d/conv2d_host.cc", "kernels/mix/mix.h"),
+        ("kernels/conv2d/conv2d_host.cc", "mpi.h"),
+        ("comm/topology/topology.cc", "comm/exchange/exchange.h"),
+        ("comm/topology/topology.cc", "mpi.h"),
+        ("comm/codec/codec.cc", "mpi.h"),
+        ("comm/codec/codec.cc", "comm/exchange/exchange.h"),
+        ("comm/gossip/gossip.cc", "comm/relaysum/relaysum.h"),
+        ("comm/gossip/gossip.cc", "partitions/split.h"),
+        ("comm/gossip/gossip_test.cc", "bench/train/context.h"),
+        ("partitions/split.cc", "comm/topology/topology.h"),
+        ("partitions/split.cc", "mpi.h"),
+    ],
+)
+def test_forbidden_includes(path, header):
+    (violation,) = layers.check_includes(path, f"#include <vector>\n#include <{header}>\n")
+    assert violation.startswith(f"{path}:2: ")
+    assert f"must not include {header}" in violation
+
+
+def test_an_include_starts_at_the_top():
+    (violation,) = layers.check_includes("comm/gossip/gossip.cc", '#include "gossip.h"\n')
+    assert "relative to the top" in violation
+
+
+@pytest.mark.parametrize(
+    "path, line, message",
+    [
+        ("jobs/run/a.py", "from skewbench.analysis.papers import b", None),
+        ("analysis/papers/a.py", "from skewbench.analysis.runs import b", None),
+        ("analysis/tests/a_test.py", "from skewbench.jobs.dev import testing", None),
+        ("analysis/papers/a.py", "import skewbench.jobs.run", "analysis must not import jobs"),
+        ("analysis/papers/a.py", "def f(): from skewbench import jobs", "analysis must not import jobs"),
+        ("partitions/tools/a.py", "from skewbench.analysis import b", "partitions must not import analysis"),
+        ("analysis/sweeps/a.py", "from skewbench.analysis import runs", "sweeps must not import analysis.runs"),
+        ("analysis/report/a.py", "from skewbench.analysis.papers.b import c", "must not import analysis.papers"),
+        ("jobs/tests/a_test.py", "from skewbench.jobs.tests.b_test import c", "b_test is a test"),
+        ("jobs/tests/a_test.py", "from skewbench.analysis.tests import b_test", "b_test is a test"),
+    ],
+)
+def test_imports(path, line, message):
+    violations = layers.check_imports({path: line})
+    assert [message in violation for violation in violations] == ([True] if message else [])
+
+
+def test_an_import_cycle_is_found_even_inside_a_function():
+    sources = {"jobs/a.py": "from skewbench.jobs import b", "jobs/b.py": "def f(): from skewbench.jobs.a import g"}
+    (violation,) = layers.check_imports(sources)
+    assert violation.startswith("import cycle: jobs.")
+
+
+@pytest.mark.parametrize("pattern, limit", [("jobs/a{}.py", 25), ("jobs/a{}.md", 65)])
+def test_the_number_of_files_is_limited(pattern, limit):
+    paths = [pattern.format(number) for number in range(limit + 1)]
+    assert list(lint.check_limits(paths[:-1], {})) == []
+    (violation,) = lint.check_limits(paths, {})
+    assert f"more than {limit}" in violation
+
+
+@pytest.mark.parametrize("path, limit", [("README.md", 110), ("jobs/a.py", 500)])
+def test_the_length_of_files_is_limited(path, limit):
+    assert list(lint.check_limits([path], {path: "a\n" * limit})) == []
+    (violation,) = lint.check_limits([path], {path: "a\n" * (limit + 1)})
+    assert f"more than {limit}" in violation
+
+
+@pytest.mark.parametrize(
+    "text, message",
+    [
+        ("[a](b.md#the-first-run) [b](../jobs/) [c](https://example.org/c.md) `x[i](y)`", None),
+        ("`jobs/b.md`, `jobs/NAME.toml` and `results/runs/first`", None),
+        ("[a](c.md)", "the link to c.md is broken"),
+        ("[`a`](b.md#the-last-run)", "b.md has no heading #the-last-run"),
+        ("`jobs/c.py`", "there is no jobs/c.py"),
+    ],
+)
+def test_links_and_named_files_exist(tmp_path, text, message):
+    write_file(tmp_path / "jobs/b.md", "## The first `run`\n")
+    assert list(lint.check_links(tmp_path, "jobs/a.md", text)) == ([f"jobs/a.md:1: {message}"] if message else [])
+
+
+@pytest.mark.git
+def test_untracked_files_are_checked_unless_ignored(clone):
+    write_file(clone / ".gitignore", "build/\n")
+    write_file(clone / "build/notes.md", "")
+    assert lint.check_rules(clone) == []
+    write_file(clone / "notes.md", "")
+    assert lint.check_rules(clone) == ["notes.md: does not belong at the top of the repository"]
