@@ -126,7 +126,7 @@ format: tools ## format the C++, CUDA and Python sources
 	$(PYTHON) -m ruff format --quiet
 
 lint: tools ## check the repository's rules and formatting
-	$(PYTHON) -m skewbench.jobs.dev.lint --formatter $(BUILD)/venv/bin/clang-format
+	$(PYTHON) -m skewbench.jobs.dev.lint
 
 docs: venv $(SKEWBENCH) ## regenerate the tables in the pages; CHECK=1 only compares
 	$(PYTHON) -m skewbench.jobs.dev.docs $(if $(CHECK),--check)
