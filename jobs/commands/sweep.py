@@ -11,7 +11,7 @@ import click
 from skewbench import Error
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.jobs.commands import run_options
-from skewbench.jobs.run import slurm, storing, sweeps
+from skewbench.jobs.run import slurm, sweeps
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Runner, Settings
 from skewbench.jobs.run.tune import first_trials
@@ -65,11 +65,8 @@ def run(
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
     sweep = sweep_file.load(file, overrides).sweep()
-    settings = Settings(jobs, ranks, timeout, again="" if again == "all" else again)
-    if store and not dry_run:
-        settings.build = storing.copy_driver()
-    runner = Runner(settings)
-    sweeps.run(runner, sweep, sweeps.select(sweep, only), store, dry_run)
+    runner = Runner(Settings(jobs, ranks, timeout, again="" if again == "all" else again, store=store))
+    sweeps.run(runner, sweep, sweeps.select(sweep, only), dry_run)
     if not (dry_run or sweep.brief or runner.is_stopped):
         click.echo(f"For a table and figures: skewbench report {shlex.quote(file)}")
     sys.exit(runner.finish())

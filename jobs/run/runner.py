@@ -24,9 +24,10 @@ from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import case_state
 from skewbench.analysis.sweeps.case import Case
-from skewbench.jobs.run import launch
+from skewbench.jobs.run import launch, storing
 from skewbench.jobs.run.attempt import Attempt, save_checkpoints
 from skewbench.jobs.run.progress import Bars, duration, say
+from skewbench.paths import BUILD
 
 FAILURES = ("FAILED", "UNREADABLE")
 
@@ -41,7 +42,7 @@ class Settings:
     again: str | None = None  # outdated results are replaced if their case matches this pattern
     hours: float = math.inf  # after this time, the running cases save a checkpoint and stop
     idle: bool = False  # use idle cores only
-    build: Path | None = None  # the build folder of a copy of the driver, which runs all cases
+    store: bool = False  # run a copy of the driver that knows its revision, and record processor time
 
 
 @dataclass
@@ -110,6 +111,7 @@ class Runner:
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
         self._began = 0.0
+        self._driver_copy: Path | None = None
 
     @property
     def is_stopped(self) -> bool:
@@ -145,6 +147,8 @@ class Runner:
     def run(self, tasks: list[Task]) -> list[Outcome]:
         """Runs the tasks, and those that follow from them. Returns the outcomes in the order in which they came."""
         self._check_gpus(tasks)
+        if self.settings.store and tasks and not self._driver_copy:
+            self._driver_copy = storing.copy_driver()
         launch.catch_signals(self._note_signal)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         with Bars() as bars:
@@ -167,7 +171,9 @@ class Runner:
 
     def _command(self, task: Task, slot: int) -> list[str]:
         """Returns the launch line. Only a case that has all cores to itself is pinned to them."""
-        case = replace(task.case, build=self.settings.build or task.case.build)
+        case = replace(task.case)
+        if case.build == BUILD and self._driver_copy:
+            case.build = self._driver_copy
         if self._may_replace(case.name):
             case.options = {"if-changed": "restart"} | case.options
         sharers = 1 if task.is_timed else self.settings.jobs
@@ -189,7 +195,7 @@ class Runner:
         while (self._waiting or self._jobs) and not self.is_stopped:
             for slot, job in list(self._jobs.items()):
                 if job.attempt.has_exited() or self._has_timed_out(job):
-                    job.save_cost()
+                    self._check_jobs()
                     self._collect(self._jobs.pop(slot))
             while self._waiting and self._has_room_for(self._waiting[0]) and not self.is_stopped:
                 self._start(self._waiting.pop(0))
@@ -202,7 +208,8 @@ class Runner:
 
     def _check_jobs(self) -> None:
         for job in self._jobs.values():
-            job.save_cost()  # so that a killed runner loses none of it
+            if self.settings.store:
+                job.save_cost()  # so that a killed runner loses none of it
             if self.settings.idle:
                 job.attempt.lower_priority()
 

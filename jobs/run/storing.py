@@ -9,9 +9,8 @@ from pathlib import Path
 
 from skewbench import Error
 from skewbench.analysis.runs import stored
-from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.results_file import Run
 from skewbench.jobs.run import launch
-from skewbench.jobs.run.runner import Task
 from skewbench.paths import BUILD, ROOT, program
 
 # What the driver is made of. Changes elsewhere, such as newly stored runs and rates, leave it the revision's driver.
@@ -54,10 +53,8 @@ def copy_driver() -> Path:
     return build
 
 
-def store(sweep: str, task: Task, outcome: Outcome) -> None:
+def store(sweep: str, run: Run, core_seconds: float | None) -> None:
     """Adds a finished run to the stored runs of a sweep. Raises Error if it does not name a clean revision."""
-    if not outcome.finished:
-        return
-    if outcome.run.environment.get("git_dirty") != "no":
-        raise Error(f"not stored: {outcome.run.path} has no revision, or its tree had changes; remove it to run again")
-    stored.add(sweep, outcome.run, task.core_seconds())
+    if run.environment.get("git_dirty") != "no":
+        raise Error(f"not stored: {run.path} has no revision, or its tree had changes; remove it to run it again")
+    stored.add(sweep, run, core_seconds)

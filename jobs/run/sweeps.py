@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import functools
 import re
 import time
 
 from skewbench import Error
 from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import case_state
 from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import Sweep
@@ -29,12 +29,17 @@ def select(sweep: Sweep, only: str) -> list[Case]:
 
 def tasks_of(sweep: Sweep, cases: list[Case], store: bool) -> list[Task]:
     """Returns a task for each case. With `store`, the run is stored when it has finished."""
-    then = functools.partial(storing.store, sweep.name) if store else None
-    return [Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, then) for case in cases]
+
+    def store_run(task: Task, outcome: Outcome) -> None:
+        if store and outcome.finished:
+            storing.store(sweep.name, outcome.run, task.core_seconds())
+
+    return [Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store_run) for case in cases]
 
 
-def run(runner: Runner, sweep: Sweep, cases: list[Case], store: bool = False, dry_run: bool = False) -> None:
-    """Runs those cases that lack a result. With `store`, stored cases are skipped, and all others are stored."""
+def run(runner: Runner, sweep: Sweep, cases: list[Case], dry_run: bool = False) -> None:
+    """Runs those cases that lack a result. A runner that stores skips the stored cases, and stores all others."""
+    store = runner.settings.store
     began = time.monotonic()
     folder = RUNS / sweep.name
     if sweep.merged:
@@ -49,7 +54,7 @@ def run(runner: Runner, sweep: Sweep, cases: list[Case], store: bool = False, dr
         known[case.name] = outcome
         if (case.nodes or 1) > 1 and not outcome.complete:
             too_large += 1
-        elif store or runner.is_due(outcome) or not outcome.complete:
+        elif store or runner.is_due(outcome) or not outcome.complete:  # the runner reports what it cannot start
             due.append(case)
     if too_large:
         say(f"{too_large} cases need several nodes; run them with `skewbench sweep submit`")

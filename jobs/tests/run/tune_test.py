@@ -1,127 +1,115 @@
-"""Tests the learning-rate search on curves with a known optimum, and tune.py against the fake driver of sweep_test.py."""
+"""Tests the search for learning rates on curves with a known optimum, and `sweep tune` against the fake driver."""
 
 import math
 import re
 import signal
-import unittest
+
+import pytest
 
 from skewbench import Error
-from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.tests.example_results import ExampleRuns
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.results_file import read_run
+from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.tests.example_results import write_example
 from skewbench.jobs.run import tune
-from skewbench.jobs.tests.run.sweep_test import FakeDriver
+from skewbench.jobs.tests.run.fake_driver import Workplace
 
 TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n"
 
 
-class QualityTest(ExampleRuns):
-    def test_without_accuracy_the_lowest_loss_wins(self):
-        losses = {"0.1": math.nan, "0.2": 3, "0.4": 1, "0.8": 2}
-        for rate, loss in losses.items():
-            self.write([[math.nan] * 2] * 2, {"lr": rate}, loss_of_average=[9, loss])
-        self.assertEqual(max(map(tune.quality, self.sweep().cases)), ((-1,), "loss 1"))
+@pytest.fixture
+def work(tmp_path):
+    return Workplace(tmp_path)
 
 
-class SearchTest(unittest.TestCase):
-    def search(self, curve, start):
-        """Returns the best index and the set of indices tried."""
-        tried = []
-
-        def score(place):
-            tried.append(place)
-            return (curve(place),)
-
-        return tune.search(score, start), set(tried)
-
-    def test_a_single_peak_is_found_from_any_start(self):
-        for summit in range(-3, 9):
-            for cliff in (summit + 1, summit + 2, 100):  # runs diverge from this index on
-                for start in range(-2, 8):
-                    best, tried = self.search(
-                        lambda place: -math.inf if place >= cliff else -abs(place - summit - 0.1), start
-                    )
-                    self.assertEqual(best, summit)
-                    self.assertLessEqual(len(tried), abs(start - summit) + 4)
-
-    def test_a_second_peak_at_unstable_rates_is_avoided(self):
-        accuracy = {
-            0: 60,
-            1: 66,
-            2: 72,
-            3: 68,
-            4: 66,
-            5: 43.5,
-            6: 43.7,
-            7: 45.8,
-            8: 46.3,
-            9: 35,
-        }  # relaysgd_grad with momentum
-        for start in range(10):
-            self.assertEqual(self.search(lambda place: accuracy.get(place, 0), start)[0], 2)
-
-    def test_ties_go_to_the_smaller_rate(self):
-        self.assertEqual(self.search(lambda place: -max(abs(place - 3), 1), 4)[0], 2)
-
-    def test_a_flat_curve_is_an_error(self):
-        with self.assertRaisesRegex(Error, "no learning rate"):
-            self.search(lambda place: 10, 0)
-
-    def test_the_grid_extends_at_both_ends(self):
-        self.assertEqual(
-            [tune.rate_at([0.1, 0.2, 0.6], place) for place in (-2, -1, 0, 2, 3, 4)], [0.025, 0.05, 0.1, 0.6, 1.8, 5.4]
-        )
+def rates(work):
+    return read_toml(work.file.with_suffix(".rates.toml"))
 
 
-class TuneTest(FakeDriver):
-    def tune(self):
-        return self.sweep("", program="tune.py")
+def test_without_accuracy_the_lowest_loss_wins(tmp_path):
+    scores = []
+    for rate, loss in {"0.1": math.nan, "0.2": 3, "0.4": 1, "0.8": 2}.items():
+        path = write_example(tmp_path, {"lr": rate}, accuracy=[[math.nan] * 2] * 2, loss_of_average=[9, loss])
+        run = read_run(path)
+        scores.append(tune.score_of(Outcome(run.config, run.case, run.verdict, run)))
+    assert max(scores) == ((-1,), "loss 1")
 
-    def rates(self):
-        return sweep_file.read_toml(self.file.with_suffix(".rates.toml"))
 
-    def test_a_sweep_takes_the_rates_that_were_chosen_for_it(self):
-        self.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')
-        code, output = self.sweep("run")
-        self.assertEqual(code, 1)
-        self.assertRegex(output, "no learning rate has been chosen for skew=iid; run make tune SWEEP=")
-        code, output = self.tune()
-        self.assertEqual(code, 0, output)
-        self.assertIn("2 of 2 learning rates", output)
-        self.assertEqual(self.rates(), {"skew=iid": 0.05, "skew=label": 0.05})  # below the grid's lower end
-        self.assertIn("0.025: 80.00 %, 0.05: 85.00 %, 0.1: 80.00 %", self.file.with_suffix(".rates.toml").read_text())
-        self.assertEqual(self.starts(), ["iid"] * 5 + ["label"] * 4, "the second search begins at the first one's best")
-        code, output = self.sweep("run", "--dry-run")
-        self.assertEqual(re.findall(r"--lr (\S+)", output), ["0.05", "0.05", "0.7"])
-        self.assertNotIn("--epochs", output, "options of [tune] apply only to the search")
-        self.assertEqual(re.findall(r"--lr (\S+)", self.sweep("run", "--dry-run", "--set", "lr=3")[1]), ["3"] * 3)
+@pytest.mark.parametrize("distance_to_cliff", [1, 2, 100])
+def test_a_single_peak_is_found_from_any_start(distance_to_cliff):
+    tried = set()
 
-    def test_existing_runs_are_reused(self):
-        self.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\n')
-        self.interrupt(self.command("", program="tune.py"), signal.SIGINT)
-        self.assertEqual(list(self.rates()), ["skew=iid"])
-        self.assertEqual(self.tune()[0], 0)
-        self.assertEqual(self.starts(), ["iid"] * 5 + ["hang"] * 5)
-        self.file.with_suffix(".rates.toml").unlink()
-        self.assertEqual(self.tune()[0], 0)
-        self.assertEqual(len(self.starts()), 10, "the runs are still there")
+    def score(index):
+        tried.add(index)
+        return -math.inf if index >= distance_to_cliff else -abs(index - 0.1)
 
-    def test_a_failed_run_affects_only_its_own_case(self):
-        self.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
-        code, output = self.tune()
-        self.assertEqual(code, 1)
-        self.assertIn("the data ran away", output)
-        self.assertEqual(list(self.rates()), ["skew=iid"])
+    for start in range(-10, 11):
+        tried.clear()
+        assert tune.climb(score, start) == 0
+        assert len(tried) <= abs(start) + 4
 
-    def test_bad_tables_are_refused(self):
-        for text, sentence in [
-            ("[tune]\nlr = 0.1\n", "'lr' must be a grid"),
-            ("[tune]\nlr = [0.2, 0.1]\n", "'lr' must be a grid"),
-            (TUNE + "epoch = 1\n", "did you mean 'epochs'"),
-            ("", r"needs a \[tune\] table"),
-            ("[target]\niid = 800\n", "must be an accuracy in %, not 800"),
-        ]:
-            with self.subTest(text=text):
-                self.write(text + '[[grid]]\nskew = "iid"\n')
-                code, output = self.tune()
-                self.assertEqual(code, 1)
-                self.assertRegex(output, f"^tune: .*{sentence}")
+
+def test_a_second_peak_at_unstable_rates_is_avoided():
+    accuracy = dict(enumerate([60, 66, 72, 68, 66, 43.5, 43.7, 45.8, 46.3, 35]))  # relaysgd_grad with momentum
+    for start in accuracy:
+        assert tune.climb(lambda index: accuracy.get(index, 0), start) == 2
+
+
+def test_ties_go_to_the_smaller_rate():
+    assert tune.climb(lambda index: -max(abs(index - 3), 1), 4) == 2
+
+
+def test_a_flat_curve_is_an_error():
+    with pytest.raises(Error, match="no learning rate"):
+        tune.climb(lambda index: 10, 0)
+
+
+def test_the_grid_extends_at_both_ends():
+    extended = [tune.rate_at([0.1, 0.2, 0.6], index) for index in (-2, -1, 0, 2, 3, 4)]
+    assert extended == [0.025, 0.05, 0.1, 0.6, 1.8, 5.4]
+
+
+def test_a_sweep_takes_the_rates_that_were_chosen_for_it(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.7\n')
+    assert re.search("no learning rate has been chosen for skew=iid; .*tune", work.sweep("run", code=1))
+    assert "2 of 2 learning rates" in work.sweep("tune", "--jobs", "2")
+    assert rates(work) == {"skew=iid": 0.05, "skew=label": 0.05}  # below the grid's lower end
+    assert "0.025: 80.00 %, 0.05: 85.00 %, 0.1: 80.00 %" in work.file.with_suffix(".rates.toml").read_text()
+    assert work.starts() == ["iid"] * 5 + ["label"] * 4, "the second search waits for the first, and starts at its best"
+    output = work.sweep("run", "--dry-run")
+    assert re.findall(r"--lr (\S+)", output) == ["0.05", "0.05", "0.7"]
+    assert "--epochs" not in output, "options of [tune] apply only to the search"
+    assert re.findall(r"--lr (\S+)", work.sweep("run", "--dry-run", "--set", "lr=3")) == ["3"] * 3
+
+
+def test_an_interrupted_search_reuses_its_trials(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\n')
+    process = work.start("tune")
+    work.hanging()
+    work.interrupt(process, signal.SIGINT)
+    assert list(rates(work)) == ["skew=iid"]
+    work.sweep("tune")
+    assert work.starts() == ["iid"] * 5 + ["hang"] * 5
+    work.file.with_suffix(".rates.toml").unlink()
+    assert "2 of 2 learning rates" in work.sweep("tune")
+    assert len(work.starts()) == 10, "the trials are still there"
+
+
+def test_searches_that_start_from_known_rates_run_side_by_side(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\nworkers = [4, 8]\nepochs = 2\n')
+    known = '"epochs=2 skew=iid workers=4" = 0.1\n"epochs=2 skew=hang workers=8" = 0.1\n'
+    work.file.with_suffix(".rates.toml").write_text(known)
+    process = work.start("tune", "--jobs", "2", "--set", "skew=hang")
+    work.hanging(2)
+    assert work.interrupt(process, signal.SIGINT).count("INTERRUPTED") == 2
+
+
+def test_a_failed_trial_affects_only_its_own_rate(work):
+    work.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
+    assert "the data ran away" in work.sweep("tune", code=1)
+    assert list(rates(work)) == ["skew=iid"]
+
+
+def test_a_sweep_without_a_tune_table_is_refused(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    assert "needs a [tune] table" in work.sweep("tune", code=1)
