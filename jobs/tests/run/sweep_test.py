@@ -240,11 +240,12 @@ def test_a_terminal_shows_bars_within_its_width(work):
         timeout=TIMEOUT,
     )
     assert done.returncode == 1
-    plain = re.sub(r"\x1b\[[\d;?]*[a-zA-Z]", "", done.stdout.decode())
+    erased = done.stdout.decode().replace("\x1b[2K", "\n")
+    plain = re.sub(r"\x1b\[[\d;?]*[a-zA-Z]", "", erased)
     bars = [line for line in plain.splitlines() if "━" in line]
     assert any("hang" in line for line in bars) and any("0 of 2 cases" in line for line in bars), plain
     assert max(map(len, bars)) <= 50
-    assert re.search(r"(?m)^\r?\[1/2\] FAILED", plain)
+    assert re.search(r"(?m)^\[1/2\] FAILED", plain)
 
 
 HEAD = 'name = "trial"\nreason = "r"\n'
