@@ -1,231 +1,285 @@
-"""Reads published numbers (results/published/*.csv) and the table files that map them to cases (analysis/tables/README.md).
+"""Reads a published table, jobs/papers/NAME.toml, and makes the sweeps that fill it.
 
-as_sweep() derives a sweep from a table file, and reproduction.py compares its runs with the published numbers.
+jobs/papers/README.md describes the format. The paper's numbers come from the CSV files in results/published.
 """
 
+from __future__ import annotations
+
+import csv
 import re
-from csv import DictReader
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from pathlib import Path
 
 from skewbench import Error
+from skewbench.analysis.papers import metrics
+from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.paths import ROOT
 
-PUBLISHED = ROOT / "results" / "published"
-TABLES = ROOT / "analysis" / "tables"
-SWEEPS = ROOT / "jobs" / "sweeps" / "papers"  # NAME.toml fills the table NAME; NAME-small.toml is its laptop version
-FIELDS = (
+PUBLISHED = ROOT / "results/published"
+TABLES = ROOT / "jobs/papers"
+CSV_HEADER = (
     "paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
     "std_kind,seeds,epochs,source"
-).split(",")
-RATE = re.compile(
-    r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])"
-)  # one rate for all seeds, or one per seed separated by |
-ACCURACIES = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # metric: k of its top-k accuracy
-STEPS = "steps@"  # steps to the optimum of quadratics; as in the paper, each seed uses its best learning rate
+)
+NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
+# In `hyperparams`: "lr=0.1;", "lr=0.1|0.2" with a rate for each seed, or "lr 0.1 " within a sentence.
+PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e|-]+)(?=;|$)| ([\d.]+)[ ;])")
 
 
-class BadTable(Error):
-    """A table file or its CSV is missing or invalid."""
+@dataclass(eq=False)
+class PublishedCell:
+    """One number of a paper, and the options of the cases that reproduce it."""
 
-
-def read_csv(path):
-    """Returns rows as {field: text}. Values remain text, because some are `diverged`, a formula or a sentence."""
-    with open(path, newline="", encoding="utf-8-sig") as file:
-        reader = DictReader(file)
-        if tuple(reader.fieldnames or ()) != tuple(FIELDS):
-            raise BadTable(f"{path} does not have the header of a published table")
-        return list(reader)
-
-
-@dataclass
-class Cell:
-    """One published number and the options of the cases that reproduce it."""
-
-    row_label: str
-    column_label: str
-    published: dict  # the CSV row; empty for an unpublished cell
-    metric: str  # METRIC or METRIC@TARGET of claims.number_of()
-    margin: float  # in points of accuracy, else in % of the published value
-    ours: dict  # {option: allowed values, the published one first}; empty if the suite lacks the algorithm
-    setup: dict  # {option: value} for the rest of the paper's set-up
-    no_verdict: list  # the reasons why no run can confirm or refute the published number; usually empty
-    own: dict  # the options of `ours` and `setup` that not all cells of the table share
-    seeds: list  # the seeds that we run
-    rates: list  # the published learning rates: one for all seeds, one for each published seed, or none
-    last: int  # number of final evaluations to average
-    epoch: float  # epoch to compare at; None for the end of the run
+    row: str
+    column: str
+    published: dict[str, str]  # its row in the CSV; empty for a cell that we added
+    metric: str  # as metrics.value_of() takes it, like `last` and `epoch`
+    last: int
+    epoch: float | None
+    margin: float  # in points of accuracy, or else in % of the published value
+    allowed: dict[str, list[str]]  # what makes a run belong to this cell; empty if the suite lacks the method
+    setup: dict[str, str]  # every option that the paper states
+    own_options: dict[str, str]  # those that come from its row and column
+    seeds: list[int]
+    rates: list[str]  # the published learning rates: one for all seeds, one for each of the paper's seeds, or none
+    no_verdict: list[str]  # the reasons why no run can confirm or refute the number
 
     @property
-    def counts_points(self):
-        return self.metric in ACCURACIES
+    def name(self) -> str:
+        return f"{self.row}/{self.column}"
 
-    def rate_of(self, seed):
-        """Returns the published learning rate for one of our seeds, or None. Seeds beyond the paper's take its rates again, in turn."""
+    @property
+    def is_accuracy(self) -> bool:
+        return self.metric in metrics.TOP_K
+
+    @property
+    def counts_steps(self) -> bool:
+        """Whether the number is the steps to the optimum of quadratics."""
+        return self.metric.startswith("steps@")
+
+    @property
+    def margin_text(self) -> str:
+        if not self.is_accuracy:
+            return f"{self.margin:g} %"
+        return "1 point" if self.margin == 1 else f"{self.margin:g} points"
+
+    def rate_of(self, seed: int) -> str | None:
+        """Returns the published learning rate for one of our seeds. Seeds beyond the paper's take its rates again."""
         if not self.rates:
             return None
         return self.rates[(seed - self.seeds[0]) % len(self.rates)]
 
 
 @dataclass
-class Table:
+class PublishedTable:
+    """The contents of a table's file."""
+
     name: str
+    paper: str
     title: str
-    cells: list
-    setup: dict  # {option: value} shared by all cells, including `assumed`
-    assumed: dict  # options that the paper does not state and that we had to choose
-    against: dict  # options of the baseline case; empty if the numbers are absolute
-    replaced: set  # options that the NAME-small sweep overrides
-    notes: list = field(default_factory=list)
-    axis: str = "skew"  # the quantity that varies across columns
-    repeats: str = ""  # a table with nearly the same results, which the scoreboard counts instead
+    axis: str  # what varies across the columns
+    cells: list[PublishedCell]
+    setup: dict[str, str]  # the options that all cells share, with `assumed`
+    assumed: dict[str, str]  # our choices where the paper is silent
+    against: dict[str, str]  # the options of the baseline run, if the numbers are relative to one
+    notes: list[str]
+    repeats: str  # a table with nearly the same results, which the scoreboard counts instead
+    run: dict  # this and the next two: sections in the format of a sweep file
+    variants: dict[str, dict]
+    smoke: dict
+
+    @property
+    def smoke_name(self) -> str:
+        return f"{self.name}-small"
 
 
-def table_names():
-    return sorted(path.stem for path in TABLES.glob("*.toml"))
+def table_names() -> list[str]:
+    """Returns the names of all published tables."""
+    names = sorted(path.stem for path in TABLES.glob("*.toml"))
+    return [name for name in names if name != "queue" and not name.endswith(".rates")]
 
 
-def _texts(options):
-    return {
-        key: [str(item) for item in value] if isinstance(value, list) else str(value) for key, value in options.items()
-    }
+def read_csv(path: Path) -> list[dict[str, str]]:
+    """Returns the rows of a file of published numbers. Values remain text, because some are `diverged`."""
+    with open(path, newline="", encoding="utf-8-sig") as file:
+        reader = csv.DictReader(file)
+        if reader.fieldnames != CSV_HEADER.split(","):
+            raise Error(f"{path} does not have the header of a published table")
+        return list(reader)
 
 
-def closest(ours):
-    """Returns the published value of each option."""
-    return {key: value[0] if isinstance(value, list) else value for key, value in ours.items()}
-
-
-def load_table(name):
-    """Returns a Table. Raises BadTable if the file is invalid or a filter does not match exactly one published row."""
-    path = TABLES / f"{name}.toml"
-    if not path.is_file():
-        raise BadTable(f"there is no table '{name}'; known: {', '.join(table_names())}")
+def load_table(name: str) -> PublishedTable:
+    """Returns the table jobs/papers/NAME.toml. Raises Error unless each cell selects exactly one published number."""
+    if name not in table_names():
+        raise Error(f"there is no table '{name}'; known: {', '.join(table_names())}")
+    content = _read_with_parent(name)
     try:
-        return _read_table(name, path)
-    except KeyError as missing:
-        raise BadTable(f"{path.name} lacks {missing}, or names a column {missing} that its CSV does not have") from None
+        assumed = _as_text(content.get("assumed", {}))
+        return PublishedTable(
+            name=name,
+            cells=_read_cells(content, f"{name}.toml"),
+            paper=content["paper"],
+            title=content["title"],
+            axis=content.get("axis", "skew"),
+            setup=_as_text(content.get("setup", {})) | assumed | _as_text(content.get("ours", {})),
+            assumed=assumed,
+            against=_as_text(content.get("against", {})),
+            notes=content.get("notes", []),
+            repeats=content.get("repeats", ""),
+            run=content.get("run", {}),
+            variants=content.get("variant", {}),
+            smoke=content.get("smoke", {}),
+        )
+    except KeyError as key:
+        raise Error(f"{name}.toml lacks the key {key}, or its CSV lacks that column") from None
 
 
-def read_sweep(path, children=()):
-    """Returns a sweep file's contents, with the reason and defaults that it inherits through `like`. Raises Error."""
-    content = read_toml(path)
-    if not isinstance(like := content.get("like"), str) or not isinstance(
-        defaults := content.get("defaults", {}), dict
-    ):
+def _read_with_parent(name: str) -> dict:
+    content = read_toml(TABLES / f"{name}.toml")
+    if "like" not in content:
         return content
-    if like in children:
-        raise Error(f"{path}: like = '{like}' forms a cycle")
-    parent = read_sweep(SWEEPS / f"{like}.toml", (*children, like))
-    return {"reason": parent.get("reason"), **content, "defaults": parent.get("defaults", {}) | defaults}
+    parent = read_toml(TABLES / f"{content['like']}.toml")
+    if "smoke" in parent and "smoke" in content:
+        content["smoke"]["defaults"] = parent["smoke"]["defaults"] | content["smoke"].get("defaults", {})
+    inherited = {key: value for key, value in parent.items() if key not in NOT_INHERITED}
+    return inherited | content
 
 
-def _read_table(name, path):
-    content = read_toml(path)
-    if "like" in content:
-        content = {**read_toml(TABLES / f"{content['like']}.toml"), "notes": [], "no_verdict": "", **content}
-    entries = [entry for csv in content["csv"].split() for entry in read_csv(PUBLISHED / csv)]
-    shared, setup, assumed, against = (_texts(content.get(key, {})) for key in ("ours", "setup", "assumed", "against"))
-    small = SWEEPS / f"{name}-small.toml"
-    replaced = set(read_sweep(small)["defaults"]) if small.is_file() else set()
-    table = Table(
-        name,
-        content["title"],
-        [],
-        {**setup, **assumed, **closest(shared)},
-        assumed,
-        against,
-        replaced,
-        content.get("notes", []),
-        content.get("axis", "skew"),
-        content.get("repeats", ""),
-    )
+def as_list(value: object) -> list:
+    """Returns a value of a TOML file that may be one item or a list, as a list."""
+    return value if isinstance(value, list) else [value]
+
+
+def _as_text(options: dict) -> dict[str, str]:
+    """Returns each value as text. Of a list of allowed values it takes the first, which is the published one."""
+    return {key: str(as_list(value)[0]) for key, value in options.items()}
+
+
+def _read_cells(content: dict, where: str) -> list[PublishedCell]:
+    numbers = [number for file in as_list(content["csv"]) for number in read_csv(PUBLISHED / file)]
+    cells = []
     for row in content["row"]:
         for column in content["column"]:
-            if column["label"] not in row.get("columns", [column["label"]]):
+            if "columns" in row and column["label"] not in row["columns"]:
                 continue
-            wanted = {**content.get("published", {}), **column["published"], **row.get("published", {})}
-            found = (
-                [
-                    entry
-                    for entry in entries
-                    if all(
-                        value in entry[key] if key == "hyperparams" else value == entry[key]
-                        for key, value in wanted.items()
-                    )
-                ]
-                if "published" in row
-                else [{}]
-            )
-            if len(found) != 1:
-                raise BadTable(
-                    f"{path.name}: {len(found)} published rows instead of one for '{row['label']}', {column['label']}"
-                )
-            keys = {"last": 1, "epoch": None, **content, **column, **row}
-            seeds = keys["seeds"] if isinstance(keys["seeds"], list) else list(range(1, keys["seeds"] + 1))
-            ours, extra = (_texts({**column.get(key, {}), **row.get(key, {})}) for key in ("ours", "setup"))
-            rates = _rates(found[0], extra.pop("lr", ""), keys)
-            allowed = {key: value if isinstance(value, list) else [value] for key, value in {**shared, **ours}.items()}
-            table.cells.append(
-                Cell(
-                    row["label"],
-                    column["label"],
-                    found[0],
-                    keys["metric"],
-                    keys["margin"],
-                    allowed if row["ours"] else {},
-                    {**setup, **extra},
-                    _no_verdict(content, column, row),
-                    {**extra, **closest(ours)},
-                    seeds,
-                    rates,
-                    keys["last"],
-                    keys["epoch"],
-                )
-            )
-    return table
+            number = {}
+            if "published" in row:
+                wanted = content.get("published", {}) | column["published"] | row["published"]
+                number = select(numbers, wanted, f"{where}, cell '{row['label']}/{column['label']}'")
+            cells.append(_make_cell(content, row, column, number))
+    return cells
 
 
-def _no_verdict(content, column, row):
-    """Returns Cell.no_verdict: the reasons of its table, its column and its row."""
-    reasons = [part["no_verdict"] for part in (content, column, row) if part.get("no_verdict")]
+def select(numbers: list[dict], wanted: dict, where: str) -> dict[str, str]:
+    """Returns the one row of a CSV with the wanted values. A part of `hyperparams` is enough. Raises Error."""
+    for key, value in wanted.items():
+        if key == "hyperparams":
+            numbers = [number for number in numbers if value in number[key]]
+        else:
+            numbers = [number for number in numbers if value == number[key]]
+    if len(numbers) != 1:
+        raise Error(f"{where}: {len(numbers)} published numbers match instead of one")
+    return numbers[0]
+
+
+def _make_cell(content: dict, row: dict, column: dict, number: dict) -> PublishedCell:
+    keys = content | column | row
+    own_ours = column.get("ours", {}) | row["ours"]
+    own_setup = _as_text(column.get("setup", {}) | row.get("setup", {}))
+    stated_rate = own_setup.pop("lr", "")
+    ours = content.get("ours", {}) | own_ours
+    allowed = {key: [str(item) for item in as_list(value)] for key, value in ours.items()}
+    no_verdict = [part["no_verdict"] for part in (content, column, row) if "no_verdict" in part]
     if not row["ours"]:
-        reasons.append("the suite lacks this method")
-    return reasons
+        allowed = {}
+        no_verdict.append("the suite lacks this method")
+    seeds = keys["seeds"]
+    if isinstance(seeds, int):
+        seeds = list(range(1, seeds + 1))
+    return PublishedCell(
+        row=row["label"],
+        column=column["label"],
+        published=number,
+        metric=keys["metric"],
+        last=keys.get("last", 1),
+        epoch=keys.get("epoch"),
+        margin=keys["margin"],
+        allowed=allowed,
+        setup=_as_text(content.get("setup", {})) | own_setup | _as_text(ours),
+        own_options=own_setup | _as_text(own_ours),
+        seeds=seeds,
+        rates=_published_rates(number, stated_rate, keys),
+        no_verdict=no_verdict,
+    )
 
 
-def _rates(entry, otherwise, keys):
-    """Returns Cell.rates from a row of the CSV. Rates of quadratics count only if the table says how they convert to ours."""
-    stated = RATE.search(entry.get("hyperparams", ""))
-    rates = (stated[1] or stated[2] if stated else otherwise).split("|")
-    if not rates[0] or keys["metric"].startswith(STEPS) and "rate_factor" not in keys:
+def _published_rates(number: dict, stated_rate: str, keys: dict) -> list[str]:
+    """Returns the learning rates in a row of the CSV, or else the one that the table's file states."""
+    match = PUBLISHED_RATE.search(number.get("hyperparams", ""))
+    text = (match[1] or match[2]) if match else stated_rate
+    if not text:
         return []
     if "rate_factor" in keys:
-        rates = [str(keys["rate_factor"] * float(rate)) for rate in rates]
-    return rates
+        return [str(keys["rate_factor"] * float(rate)) for rate in text.split("|")]
+    if keys["metric"].startswith("steps@"):  # without a factor, it is not known how rates of quadratics convert
+        return []
+    return text.split("|")
 
 
-def _at_published_rates(cell, options, seeds):
-    """Returns the grids that run `options` at the cell's published learning rates."""
-    if len(cell.rates) <= 1:
-        return [{**options, "lr": rate} for rate in cell.rates]
-    if not isinstance(seeds, list):
-        seeds = [seeds]
-    return [{**options, "lr": cell.rate_of(seed), "seed": seed} for seed in seeds]
+def sweep_files(name: str, smoke: bool = False) -> list[SweepFile]:
+    """Returns the sweeps of a table: the one named as the table, and then its variants. Raises Error.
+
+    With `smoke` it returns only the small twin, NAME-small, which runs on a laptop.
+    A table's cases at published rates need no tuning, so expand a sweep with `sweep(untuned="skip")`.
+    """
+    table = load_table(name)
+    if not smoke:
+        sections = {name: table.run} | table.variants
+    elif table.smoke:
+        sections = {table.smoke_name: {"reason": "whether every cell of the table can be run"} | table.smoke}
+    else:
+        raise Error(f"{name} has no smoke test, because a laptop can run it at full scale")
+    files = []
+    for sweep, section in sections.items():
+        content = _sweep_content(table, sweep, section)
+        files.append(SweepFile(content, rates_path=TABLES / f"{sweep}.rates.toml", path=f"jobs/papers/{name}.toml"))
+    return files
 
 
-def as_sweep(name, overrides, tunes):
-    """Returns the ([defaults], [[grid]]) of a sweep that fills a table. Each cell runs at its published learning rate and, with
-    `tunes`, at a tuned one (quadratics: only at the tuned one). `overrides` are the sweep's [defaults], which take precedence."""
-    table, grids = load_table(name), []
+def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
+    """Returns the contents of a sweep file for a section of a table. Without a grid, it gets the cases of all cells."""
+    sweep = section | {"name": name}
+    if "grid" in section:
+        return sweep
+    overrides = section.get("defaults", {})
+    grids = []
     for cell in table.cells:
-        for baseline in [{}, *([table.against] if table.against else [])] if cell.ours else []:
-            options = {"seed": cell.seeds, **cell.own, **baseline}
-            options = {key: value for key, value in options.items() if key not in overrides}
-            if "lr" not in overrides and not (tunes and cell.metric.startswith(STEPS)):
-                grids += _at_published_rates(cell, options, overrides.get("seed", cell.seeds))
-            grids += [options] if tunes or "lr" in overrides else []
+        for grid in _grids_of(cell, table.against, overrides, tunes="tune" in section):
+            if grid not in grids:
+                grids.append(grid)
     if not grids:
-        raise BadTable(f"{name} has no published learning rates: its sweep needs 'lr' in [defaults] or a [tune] table")
-    defaults = {"eval-full": max(cell.last for cell in table.cells), **table.setup, **overrides}
-    return defaults, [one for place, one in enumerate(grids) if one not in grids[:place]]
+        raise Error(f"{table.name} has no published learning rates, so {name} must state or tune 'lr'")
+    evaluations = max(cell.last for cell in table.cells)
+    return sweep | {"defaults": {"eval-full": evaluations} | table.setup | overrides, "grid": grids}
+
+
+def _grids_of(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
+    """A cell runs at its published rate, and at a tuned one if the sweep tunes. Tuned quadratics run only at that."""
+    if not cell.allowed:
+        return []
+    grids = []
+    for baseline in ({}, against):
+        options = {"seed": cell.seeds} | cell.own_options | baseline
+        options = {key: value for key, value in options.items() if key not in overrides}
+        if "lr" in overrides or (tunes and cell.counts_steps):
+            grids.append(options)
+            continue
+        if len(cell.rates) == 1:
+            grids.append(options | {"lr": cell.rates[0]})
+        elif cell.rates:
+            seeds = as_list(overrides.get("seed", cell.seeds))
+            grids += [options | {"lr": cell.rate_of(seed), "seed": seed} for seed in seeds]
+        if tunes:
+            grids.append(options)
+    return grids

@@ -1,23 +1,17 @@
-"""Prints ScaDLES's Fig. 6 or Fig. 9 beside the runs of jobs/sweeps/scadles-streams.toml, as Markdown.
+"""ScaDLES's Figs. 6 and 9 beside our stored runs: the tables of results/summaries/scadles-streams.md."""
 
-    build/venv/bin/python -m skewbench.analysis.papers.scadles_streams 6
+from __future__ import annotations
 
-results/summaries/scadles-streams.md shows and explains both tables.
-"""
-
-import argparse
-import csv
-import sys
-
+import click
 import numpy as np
 
 from skewbench import Error
+from skewbench.analysis.papers import published
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
-from skewbench.paths import ROOT
+from skewbench.analysis.runs.results_file import Run
 
-PUBLISHED = ROOT / "results/published/scadles_streams.csv"
-RUNS = ROOT / "results/summaries/scadles-streams.csv"
+PUBLISHED = published.PUBLISHED / "scadles_streams.csv"
 RATES = {  # samples per second of each worker, as in the sweep file
     "S1": "50,38,12,36,34,13,82,40",
     "S1'": "92,38,62,42,48,88,90,22,44,28",
@@ -34,54 +28,50 @@ INJECTIONS = {  # the paper's alpha and beta: our algorithm, as results spell it
 BYTES_PER_KB = 1024  # the paper counts 3 KB for an image of 3,072 bytes
 
 
-def published_value(**wanted):
+def published_value(**wanted: str) -> float:
     """Returns the value of the published row whose columns have the `wanted` texts, in the unit of its metric."""
-    with open(PUBLISHED, newline="", encoding="utf-8") as file:
-        for row in csv.DictReader(file):
-            if wanted.items() <= row.items():
-                return float(row["value"])
-    raise LookupError(f"{PUBLISHED.name} has no row with {wanted}")
+    return float(published.select(published.read_csv(PUBLISHED), wanted, PUBLISHED.name)["value"])
 
 
-def published_seconds(stream, method, model):
+def published_seconds(stream: str, method: str, model: str) -> float:
     """Returns the mean seconds between two points of a curve in Fig. 6."""
     return published_value(metric="seconds_between_points", skew_value=stream, algorithm=method, model=model)
 
 
-def published_kb(stream, fraction):
+def published_kb(stream: str, fraction: str) -> tuple[float, float]:
     """Returns the least and the most KB that a step injects in Fig. 9."""
     setting = {"skew_value": stream, "hyperparams": f"alpha=beta={fraction}"}
-    return published_value(metric="KB_per_iteration_min", **setting), published_value(
-        metric="KB_per_iteration_max", **setting
-    )
+    least = published_value(metric="KB_per_iteration_min", **setting)
+    most = published_value(metric="KB_per_iteration_max", **setting)
+    return least, most
 
 
-def seconds_between_evaluations(run):
-    """Returns the mean virtual seconds between two evaluations. Like Fig. 6, it leaves out the time before the first."""
+def seconds_between_evaluations(run: Run) -> float:
+    """Returns the mean virtual seconds between two evaluations. Like Fig. 6, it starts at the first of them."""
     after_start = run.seconds("virtual")[1:]
     return np.diff(after_start).mean()
 
 
-def injected_kb(run):
+def injected_kb(run: Run) -> np.ndarray:
     """Returns the KB that all workers inject in each step of a run that is evaluated after every step.
 
     The driver counts a sample once for each receiver. The paper counts it once, and so does this function.
     """
     workers = int(run.config["workers"])
     receivers = workers - 1
-    sent_so_far = run.recorded["injected_bytes"].mean(axis=1) * workers  # a line of a CSV keeps only the mean
+    sent_so_far = run.recorded["injected_bytes"].mean(axis=1) * workers  # a stored run keeps only the mean
     return np.diff(sent_so_far) / receivers / BYTES_PER_KB
 
 
-def find_run(runs, stream, algorithm):
-    """Returns the run of `algorithm` on a stream such as "S1". Raises LookupError."""
+def find_run(runs: list[Run], stream: str, algorithm: str) -> Run:
+    """Returns the run of `algorithm` on a stream such as "S1". Raises Error."""
     for run in runs:
         if run.config["stream"] == RATES[stream] and run.config["algorithm"] == algorithm:
             return run
-    raise LookupError(f"there is no run of {algorithm} on {stream}; run make streams")
+    raise Error(f"there is no run of {algorithm} on {stream} in results/stored/scadles-streams.csv")
 
 
-def figure6(runs):
+def figure6(runs: list[Run]) -> layout.Block:
     """Returns the table of seconds for 200 steps."""
     rows = []
     for method, algorithm in METHODS.items():
@@ -93,11 +83,11 @@ def figure6(runs):
     return layout.Block("Seconds for 200 steps", header, rows, labels=2)
 
 
-def _range_text(least, most):
+def _range_text(least: float, most: float) -> str:
     return f"{least:,.0f} to {most:,.0f}"
 
 
-def figure9(runs):
+def figure9(runs: list[Run]) -> layout.Block:
     """Returns the table of KB injected in a step."""
     rows = []
     for stream in RATES:
@@ -112,23 +102,16 @@ def figure9(runs):
     )
 
 
-FIGURES = {"6": figure6, "9": figure9}
-
-
-def main(arguments=None):
-    parser = argparse.ArgumentParser(prog="analysis.scadles_streams", description=__doc__.splitlines()[0])
-    parser.add_argument("figure", choices=FIGURES, help="the number of the figure in the paper")
-    options = parser.parse_args(arguments)
-    try:
-        cases = list(stored.outcomes("scadles-streams").values())
-        block = FIGURES[options.figure]([case.run for case in cases])
-    except (LookupError, Error) as error:
-        print(f"scadles_streams: {error}", file=sys.stderr)
-        return 1
-    block.notes += stored.notes(cases)
-    print(layout.as_markdown(block))
-    return 0
+@click.command()
+@click.argument("figure", type=click.Choice(["6", "9"]))
+def main(figure: str) -> None:
+    """Print the table for a figure of the paper, as Markdown."""
+    outcomes = stored.outcomes("scadles-streams").values()
+    runs = [outcome.run for outcome in outcomes]
+    block = figure6(runs) if figure == "6" else figure9(runs)
+    block.notes += stored.notes(outcomes)
+    layout.show(block, format="markdown")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,14 +1,18 @@
-"""Judges our runs of one published cell. analysis/tables/README.md explains the rule."""
+"""Judges our runs of one published number. jobs/papers/README.md explains the rule."""
+
+from __future__ import annotations
 
 import math
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 import numpy as np
+from scipy import stats
 
-from skewbench.analysis.papers import samples
-from skewbench.analysis.papers.samples import AGREES, OFF, UNDECIDED, Sample
-from skewbench.analysis.report import result_table
+from skewbench.analysis.papers.published import PublishedCell
 
+AGREES, OFF, UNDECIDED = "AGREES", "OFF", "UNDECIDED"
 NOT_COMPARABLE, NOT_RUN, NO_VERDICT, UNPUBLISHED = "NOT COMPARABLE", "NOT RUN", "NO VERDICT", "unpublished"
 MORE_SEEDS, TOO_WIDE, AT_MARGIN, MISSED = "more", "none: wide", "none: margin", "none: missed"
 REASONS = {  # why a cell is UNDECIDED, the gravest last
@@ -17,140 +21,168 @@ REASONS = {  # why a cell is UNDECIDED, the gravest last
     AT_MARGIN: "the difference is too close to the margin for the paper's few seeds",
     MISSED: "some of our runs never reach the target loss",
 }
+SEED_COUNTS = (*range(2, 11), 12, 15, 20, 25, 30, 40, 50, 100, 200, 500, 1000)  # a forecast is no more precise
+
+
+class Interval(NamedTuple):
+    """An estimate, and the ends of its 95 % confidence interval."""
+
+    middle: float = math.nan
+    low: float = math.nan
+    high: float = math.nan
+
+
+@dataclass(frozen=True)
+class Sample:
+    """The mean and the sample standard deviation of some seeds. Sample(value) is an exact number."""
+
+    mean: float
+    deviation: float = 0.0
+    count: float = math.inf
+
+    @classmethod
+    def of(cls, values: Sequence[float]) -> Sample:
+        """Returns the Sample of one or more values."""
+        deviation = float(np.std(values, ddof=1)) if len(values) > 1 else math.nan
+        return cls(float(np.mean(values)), deviation, len(values))
+
+
+def _t_quantile(freedom: float) -> float:
+    return float(stats.t.ppf(0.975, freedom))
+
+
+def mean_interval(values: Sequence[float]) -> Interval:
+    """Returns Student's interval for the mean. It is NaN for fewer than two values."""
+    if len(values) < 2:
+        return Interval()
+    return difference(Sample.of(values), Sample(0))
+
+
+def difference(ours: Sample, theirs: Sample) -> Interval:
+    """Returns Welch's interval for the difference of two means (Biometrika 34, 1947). One seed leaves it unbounded.
+
+    scipy.stats.ttest_ind gives this interval only from single values, which few papers publish.
+    """
+    middle = ours.mean - theirs.mean
+    if min(ours.count, theirs.count) < 2:
+        return Interval(middle, -math.inf, math.inf)
+    our_variance = ours.deviation**2 / ours.count
+    their_variance = theirs.deviation**2 / theirs.count
+    variance = our_variance + their_variance
+    if variance == 0:
+        return Interval(middle, middle, middle)
+    freedom = variance**2 / (our_variance**2 / (ours.count - 1) + their_variance**2 / (theirs.count - 1))
+    half = _t_quantile(freedom) * math.sqrt(variance)
+    return Interval(middle, middle - half, middle + half)
+
+
+def decide(ours: Sample, theirs: Sample, margins: tuple[float, float]) -> str:
+    """Returns AGREES if all of the difference's interval lies between the margins, and OFF if none of it does."""
+    lowest, highest = margins
+    interval = difference(ours, theirs)
+    if lowest <= interval.low and interval.high <= highest:
+        return AGREES
+    if interval.high < lowest or interval.low > highest:
+        return OFF
+    return UNDECIDED
+
+
+def seeds_needed(ours: Sample, theirs: Sample, margins: tuple[float, float]) -> int | None:
+    """Returns the number of our seeds that gives a verdict, if our mean and deviation stay as they are."""
+    for count in SEED_COUNTS:
+        if count > ours.count and decide(replace(ours, count=count), theirs, margins) != UNDECIDED:
+            return count
+    return None
 
 
 @dataclass
-class Outcome:
-    """Our result for a published.Cell. Differences are ours minus published, in points of accuracy or else in % of the published value."""
+class Judgement:
+    """Our result for a cell at one learning rate."""
 
     verdict: str
-    ours: str = "-"
-    values: dict = field(default_factory=dict)  # {seed: our number}
+    values: dict[int, float] = field(default_factory=dict)  # our number for each seed
     failed: int = 0  # how many of these runs diverged or ended at chance level
-    difference: tuple = ()  # (middle, low, high)
+    is_ratio: bool = False
+    difference: Interval | None = None  # ours minus published, in the unit of the cell's margin
     reason: str = ""  # a key of REASONS
-    seeds_needed: int = None
+    seeds_needed: int | None = None
 
     @property
-    def side(self):
-        """The word "lower" or "higher" if the interval of the difference excludes zero, else empty."""
-        _, low, high = self.difference or (0, 0, 0)
-        if high < 0:
+    def side(self) -> str:
+        """The word "lower" or "higher", if the interval of the difference excludes zero."""
+        if self.difference and self.difference.high < 0:
             return "lower"
-        if low > 0:
+        if self.difference and self.difference.low > 0:
             return "higher"
         return ""
 
-    @property
-    def failures(self):
-        """A text such as "7 of 40", or empty if no run failed."""
-        return f"{self.failed} of {len(self.values)}" if self.failed else ""
 
-    def texts(self):
-        """Returns the columns ours, verdict, difference, failed and seeds needed."""
-        word = self.verdict
-        if word == UNDECIDED and self.side:
-            word += f", {self.side}"
-        return [self.ours, word, self._difference_text(), self.failures, str(self.seeds_needed or self.reason)]
-
-    def _difference_text(self):
-        if not self.difference:
-            return ""
-        middle, low, high = self.difference
-        if len(self.values) == 1:
-            return f"{middle:+.2f}"
-        return f"{middle:+.2f} [{low:+.2f}, {high:+.2f}]"
+def without_runs(cell: PublishedCell) -> Judgement:
+    """Returns the Judgement of a cell that has no run."""
+    return Judgement(NO_VERDICT if cell.no_verdict else NOT_RUN)
 
 
-def published_sample(cell):
-    """Returns the Sample behind a numeric published value. It counts as exact if its spread or its number of seeds is unknown."""
-    row = cell.published
-    if not row["std"] or not row["seeds"]:
-        return Sample(float(row["value"]))
-    count, deviation = int(row["seeds"]), float(row["std"])
-    if row["std_kind"] == "population":
+def published_sample(cell: PublishedCell) -> Sample:
+    """Returns the Sample behind a published number. It counts as exact without a spread and a number of seeds."""
+    number = cell.published
+    if not number["std"] or not number["seeds"]:
+        return Sample(float(number["value"]))
+    count, deviation = int(number["seeds"]), float(number["std"])
+    if number["std_kind"] == "population":
         deviation *= math.sqrt(count / (count - 1))
-    elif row["std_kind"] == "interval":
-        deviation *= math.sqrt(count) / samples.t_quantile(count - 1)
-    return Sample(float(row["value"]), deviation, count)
+    elif number["std_kind"] == "interval":
+        deviation *= math.sqrt(count) / _t_quantile(count - 1)
+    return Sample(float(number["value"]), deviation, count)
 
 
-def summary(values, is_ratio):
-    """Formats our numbers as mean ± standard deviation, or ratios as their geometric mean."""
-    if np.isinf(values).any():
-        return f"missed {np.isinf(values).sum()}/{len(values)}"
-    if np.isnan(values).any():
-        return "nan"
-    mean, deviation, count = Sample.of(np.log(values) if is_ratio else values)
-    spread = "" if is_ratio or count == 1 else f" ± {deviation:.{2 if deviation < 10 else 0}f}"
-    mean = math.exp(mean) if is_ratio else mean
-    return f"{mean:.{1 if abs(mean) < 100 else 0}f}{spread} n={count}"
-
-
-def without_runs(cell):
-    """Returns the Outcome of a cell that has no run."""
-    return Outcome(NO_VERDICT if cell.no_verdict else NOT_RUN)
-
-
-def judge(cell, values, failed=0, is_ratio=False):
-    """Returns the Outcome of {seed: number} from runs in the paper's set-up. `failed` of them failed, and count like the others."""
+def judge(cell: PublishedCell, values: dict[int, float], failed: int = 0, is_ratio: bool = False) -> Judgement:
+    """Judges our number for each seed, from runs in the paper's set-up. Failed runs count like the others."""
     numbers = list(values.values())
-    outcome = Outcome(UNDECIDED, summary(numbers, is_ratio), values, failed)
+    judgement = Judgement(UNDECIDED, values, failed, is_ratio)
     if not cell.published:
-        outcome.verdict = UNPUBLISHED
+        judgement.verdict = UNPUBLISHED
     elif cell.no_verdict:
-        outcome.verdict = NO_VERDICT
-    elif result_table.number(cell.published["value"]) is None:
-        outcome.verdict = _against_diverged(failed, len(numbers))
+        judgement.verdict = NO_VERDICT
+    elif cell.published["value"] == "diverged":
+        judgement.verdict = _against_divergence(failed, len(numbers))
     elif np.isinf(numbers).any():
-        outcome.reason = MISSED
+        judgement.reason = MISSED
     elif not np.isnan(numbers).any():
-        ours, theirs, margins = _samples_and_margins(cell, numbers, is_ratio)
-        outcome.verdict = samples.judge(ours, theirs, margins)
-        outcome.difference = tuple(_as_shown(cell, end, is_ratio) for end in samples.difference(ours, theirs))
-        if outcome.verdict == UNDECIDED:
-            outcome.reason, outcome.seeds_needed = _forecast(ours, theirs, margins)
-    return outcome
+        _compare(cell, numbers, judgement)
+    return judgement
 
 
-def _against_diverged(failed, runs):
-    """Returns the verdict for a cell in which the paper reports divergence instead of a number."""
+def _against_divergence(failed: int, runs: int) -> str:
+    """Returns the verdict where the paper reports divergence instead of a number."""
     if runs == 1 or 0 < failed < runs:
         return UNDECIDED
-    return AGREES if failed else OFF
+    if failed == runs:
+        return AGREES
+    return OFF
 
 
-def _unit(cell):
-    """Returns the unit of the cell's margin: a point of accuracy, or 1 % of the published value."""
-    return 1 if cell.counts_points else abs(float(cell.published["value"])) / 100
-
-
-def _samples_and_margins(cell, numbers, is_ratio):
-    """Returns our Sample, the paper's, and the (lowest, highest) difference that agrees. Ratios are compared by their logarithms."""
+def _compare(cell: PublishedCell, numbers: list[float], judgement: Judgement) -> None:
+    """Fills in the verdict, the difference and the forecast. Ratios are compared by their logarithms."""
     theirs = published_sample(cell)
-    margin = cell.margin * _unit(cell)
-    if not is_ratio:
-        return Sample.of(numbers), theirs, (-margin, margin)
-    share = margin / theirs.mean
-    exact = Sample(math.log(theirs.mean))  # no paper gives the spread of a ratio
-    return Sample.of(np.log(numbers)), exact, (math.log1p(-share), math.log1p(share))
-
-
-def _as_shown(cell, difference, is_ratio):
-    """Converts a difference of those Samples to the unit of the margin."""
-    if is_ratio:
-        return 100 * math.expm1(difference)
-    return difference / _unit(cell)
-
-
-def _forecast(ours, theirs, margins):
-    """Returns the reason for UNDECIDED, and the number of seeds that should decide or None."""
-    if ours.count == 1:
-        return MORE_SEEDS, None
-    needed = samples.seeds_needed(ours, theirs, margins)
-    if needed:
-        return MORE_SEEDS, needed
-    perfect = Sample(theirs.mean)
-    if samples.judge(perfect, theirs, margins) == AGREES:
-        return AT_MARGIN, None
-    return TOO_WIDE, None
+    unit = 1 if cell.is_accuracy else abs(theirs.mean) / 100
+    margin = cell.margin * unit
+    if judgement.is_ratio:
+        share = margin / theirs.mean
+        margins = (math.log1p(-share), math.log1p(share))
+        ours = Sample.of(np.log(numbers))
+        theirs = Sample(math.log(theirs.mean))  # no paper gives the spread of a ratio
+        judgement.difference = Interval(*(100 * math.expm1(end) for end in difference(ours, theirs)))
+    else:
+        margins = (-margin, margin)
+        ours = Sample.of(numbers)
+        judgement.difference = Interval(*(end / unit for end in difference(ours, theirs)))
+    judgement.verdict = decide(ours, theirs, margins)
+    if judgement.verdict != UNDECIDED:
+        return
+    judgement.seeds_needed = seeds_needed(ours, theirs, margins)
+    if judgement.seeds_needed or ours.count == 1:
+        judgement.reason = MORE_SEEDS
+    elif decide(Sample(theirs.mean), theirs, margins) == AGREES:  # a perfect result could agree
+        judgement.reason = AT_MARGIN
+    else:
+        judgement.reason = TOO_WIDE

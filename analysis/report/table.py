@@ -12,7 +12,7 @@ import textwrap
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.analysis.papers import published, reproduction
+from skewbench.analysis.papers import published
 from skewbench.analysis.report import layout, result_table, speed_up
 from skewbench.analysis.runs import stored, sweep_cases
 
@@ -191,7 +191,7 @@ def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
     if not grid.without_classes():
         blocks[-1].notes += cost_notes(grid)
     blocks[0 if wide or grid.without_classes() else len(accuracy) - 1].notes += notes_of(sweep, grid, last)
-    return [*blocks, *filter(None, [speed_up.block(grid), paper_block(sweep)])]
+    return [*blocks, *filter(None, [speed_up.block(grid)])]
 
 
 def brief_block(sweep, grid, last=1):
@@ -267,15 +267,6 @@ def _block(grid, rows, title, numbers, verdict=False):
 
 def _cell_text(cell, text):
     return "·" if cell is None else text(cell) + (OUTDATED if cell.outdated else "")
-
-
-def paper_block(sweep):
-    """Returns the cells with a run of the published table that the sweep fills, or None."""
-    return (
-        reproduction.Comparison(published.load_table(sweep.table), sweep.cases).block(only_run=True)
-        if sweep.table
-        else None
-    )
 
 
 def _target_text(targets):

@@ -1,0 +1,202 @@
+"""Shows the verdicts on claims: as text, as tables, and as a figure with one row for each finding."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from skewbench.analysis.papers import metrics
+from skewbench.analysis.papers.claims import BEST_FIRST, NOT_SEEN, SEEN, UNDECIDED, Claim, Finding
+from skewbench.analysis.papers.tables import unique
+from skewbench.analysis.report import layout
+from skewbench.analysis.report.result_table import bytes_text, sampling_notes
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+COLOURS = {SEEN: "#00764f", NOT_SEEN: "#b3261e", UNDECIDED: "#8a6100"}
+GREY = "#8c959f"
+POINTS = "points of accuracy"
+POINT_TICKS = (-50, -20, -10, -5, -2, 0, 2, 5, 10, 20, 50)
+ROW_INCHES = 0.4
+ROWS_BELOW_PANEL = 1.6
+
+
+def report(claims: list[Claim], format: str = "text") -> list[str | layout.Block]:
+    """Returns the claims, grouped by paper, as parts for layout.show()."""
+    claims = sorted(claims, key=lambda claim: claim.source)
+    if format == "text":
+        caveat = "These verdicts describe our small runs, not the experiments of the papers."
+        return [*map(_as_text, claims), f"{tally(claims)}\n{caveat}"]
+    if format == "csv":
+        rows = [[claim.name, *row] for claim in claims for row in _as_block(claim).rows]
+        return [layout.Block("", ["claim", *_as_block(claims[0]).header], rows)]
+    return [tally(claims), *map(_as_block, claims)]
+
+
+def tally(claims: list[Claim]) -> str:
+    """Counts the verdicts, as in "Findings: 3 SEEN, 2 UNDECIDED (1 with seeds missing), 1 NOT SEEN."."""
+    findings = [finding for claim in claims for finding in claim.findings]
+    counts = Counter(finding.effect.verdict for finding in findings)
+    texts = {verdict: f"{counts[verdict]} {verdict}" for verdict in BEST_FIRST}
+    waiting = sum(finding.lacks_seeds for finding in findings)
+    if waiting:
+        texts[UNDECIDED] += f" ({waiting} with seeds missing)"
+    return f"Findings: {', '.join(texts.values())}."
+
+
+def _title(claim: Claim) -> str:
+    return f"{claim.name} ({claim.source}): {claim.statement}"
+
+
+def _as_text(claim: Claim) -> str:
+    lines = [layout.wrap(_title(claim))]
+    for finding in claim.findings:
+        head = f"  {finding.effect.verdict:<11}"
+        lines.append(layout.wrap(finding.statement, head))
+        lines += [layout.wrap(text, " " * len(head)) for text in (scope_text(finding), effect_text(finding))]
+    lines += [layout.wrap(note, "  - ") for note in _notes(claim)]
+    return "\n".join(lines)
+
+
+def _as_block(claim: Claim) -> layout.Block:
+    rows = []
+    for finding in claim.findings:
+        rows.append([finding.statement, finding.effect.verdict, scope_text(finding), effect_text(finding)])
+    return layout.Block(_title(claim), ["finding", "verdict", "on", "mean (95 % interval)"], rows, 4, _notes(claim))
+
+
+def _notes(claim: Claim) -> list[str]:
+    cases = {case for finding in claim.findings for case in finding.cases}
+    runs = [case.run for case in cases if case.run]
+    sampled = [case.options for case in cases if "eval-workers" in case.options]
+    notes = sampling_notes((int(options["eval-workers"]), int(options["workers"])) for options in sampled)
+    diverged = sum(run.diverged for run in runs)
+    if diverged:
+        notes.append(f"{diverged} of {len(cases)} runs diverged, and count as guessing")
+    if len(runs) < len(cases):
+        command = "queue" if claim.in_queue else f"claims {claim.name} --run"
+        notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing: `skewbench paper {command}`")
+    return notes
+
+
+def scope_text(finding: Finding) -> str:
+    """Names the runs behind a verdict, as in "fashion_mnist, mlp, 16 workers, 1200 steps, only 4 of 10 seeds"."""
+
+    def values(option: str) -> str:
+        return unique((case.options.get(option, "").partition(":")[0] for case in finding.cases), " and ")
+
+    length = values("epochs").replace("steps", " steps")
+    if "steps" not in length:
+        length += " epoch" if length == "1" else " epochs"
+    seeds = f"{finding.seeds} seeds"
+    if finding.lacks_seeds:
+        seeds = f"only {finding.effect.seeds} of {seeds}"
+    return unique(filter(None, [values("dataset"), values("model"), f"{values('workers')} workers", length, seeds]))
+
+
+def effect_text(finding: Finding) -> str:
+    """Formats an effect, as in "accuracy in %: 81.20 - 75.10 = 6.10 (4.90 to 7.30), claimed above 2"."""
+    what = metrics.label(finding.metric)
+    if finding.target is not None:
+        unit = " %" if finding.target >= 1 else ""  # or else a distance from the lowest loss
+        what += f" until {finding.target:g}{unit}"
+    for option, value in finding.effect.variant.items():
+        what += f", rival's {option} {value}"
+    side = "above" if finding.is_above else "below"
+    return f"{what}: {finding.effect.reason or _calculation(finding)}, claimed {side} {finding.margin:g}"
+
+
+def _calculation(finding: Finding) -> str:
+    unit = "ratio" if finding.is_ratio else finding.metric
+    middle, low, high = (_number_text(value, unit) for value in finding.effect.interval)
+    result = f"{middle} ({low} to {high})"
+    first, *others = (_number_text(mean, finding.metric) for mean in finding.effect.means)
+    if not others:
+        return result
+    operators = {1: "*", -1: "/"} if finding.is_ratio else {1: "+", -1: "-"}
+    rest = " ".join(f"{operators[sign]} {mean}" for sign, mean in zip(finding.signs[1:], others))
+    return f"{first} {rest} = {result}"
+
+
+def _number_text(value: float, metric: str) -> str:
+    if metric.startswith("payload"):
+        return bytes_text(value)
+    if metric in metrics.TOP_K:
+        return f"{value:.2f}"
+    three_digits = float(f"{value:.3g}")
+    return f"{three_digits:g}"
+
+
+def draw(claims: list[Claim], path: Path) -> None:
+    """Writes the figure, with one panel for each unit. A hollow mark means that seeds are missing."""
+    from skewbench.analysis.figures.figure_style import STYLE, log_ticks, plt  # Matplotlib is slow to load
+
+    panels = defaultdict(list)
+    for claim in sorted(claims, key=lambda claim: claim.source):
+        for finding in claim.findings:
+            panels[_unit(finding)].append((claim, finding))
+    height = sum(len(rows) + ROWS_BELOW_PANEL for rows in panels.values())
+    with plt.rc_context(STYLE):
+        figure = plt.figure(figsize=(4.4, ROW_INCHES * height))
+        top = height
+        for unit, rows in panels.items():
+            axis = figure.add_axes([0, (top - len(rows)) / height, 1, len(rows) / height])
+            top -= len(rows) + ROWS_BELOW_PANEL
+            _set_scale(axis, unit, [finding for _, finding in rows])
+            for place, (claim, finding) in enumerate(rows):
+                _draw_row(axis, place, claim, finding)
+            if unit == "ratio":
+                log_ticks(axis.xaxis)
+        figure.axes[0].set_title("Seen in our small runs? Mean and 95 % interval", loc="left")
+        figure.axes[0].tick_params(labeltop=True)  # the first panel is taller than a screen
+        figure.savefig(path, bbox_inches="tight", metadata={"Date": None} if path.suffix == ".svg" else None)
+        plt.close(figure)
+
+
+def _unit(finding: Finding) -> str:
+    if finding.is_ratio:
+        return "ratio"
+    if finding.metric in metrics.TOP_K:
+        return POINTS
+    return metrics.label(finding.metric)
+
+
+def _set_scale(axis: Axes, unit: str, findings: list[Finding]) -> None:
+    ends = [end for finding in findings for end in (*finding.effect.interval, finding.margin) if not math.isnan(end)]
+    low, high = min(ends), max(ends)
+    axis.set(ylim=(len(findings) - 0.5, -0.5), yticks=[], xlabel=f"{unit} (shaded: claimed range)")
+    axis.spines["left"].set_visible(False)
+    axis.axvline(1 if unit == "ratio" else 0, color=GREY, linewidth=1)
+    if unit == "ratio":
+        axis.set_xscale("log")
+        axis.set_xlim(low / 1.15, high * 1.15)
+        return
+    if unit == POINTS:  # effects of 1 and of 50 points share the axis
+        axis.set_xscale("symlog", linthresh=2, linscale=0.5)
+        axis.set(xticks=POINT_TICKS, xticklabels=POINT_TICKS, xlabel=f"{axis.get_xlabel()}; logarithmic beyond ±2")
+    space = 0.05 * (high - low) or 1
+    axis.set_xlim(min(low, 0) - space, high + space)
+
+
+def _draw_row(axis: Axes, place: int, claim: Claim, finding: Finding) -> None:
+    def write(text: str, x: float, below: float = 0, fontsize: int = 9, **style: object) -> None:
+        position = (x, place + below)
+        axis.annotate(text, position, xycoords=("axes fraction", "data"), va="center", fontsize=fontsize, **style)
+
+    effect = finding.effect
+    middle, low, high = effect.interval
+    colour = COLOURS[effect.verdict]
+    left, right = axis.get_xlim()
+    edge = right if finding.is_above else left
+    axis.fill_betweenx([place - 0.38, place + 0.38], finding.margin, edge, color=GREY, alpha=0.2, linewidth=0)
+    axis.plot([low, high], [place, place], color=colour, linewidth=2.4, solid_capstyle="butt")
+    face = "white" if finding.lacks_seeds else colour
+    axis.plot([middle], [place], color=colour, marker="o", markersize=5.5, markerfacecolor=face)
+    authors = claim.source.partition(",")[0]
+    write(finding.statement, -0.02, below=-0.18, ha="right")
+    write(f"{authors}: {scope_text(finding)}", -0.02, below=0.2, fontsize=8, ha="right", alpha=0.75)
+    write(effect.reason, 0.02, color=colour)
+    write(effect.verdict, 1.02, color=colour, weight="bold")

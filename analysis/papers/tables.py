@@ -1,0 +1,271 @@
+"""What `skewbench paper list` and `skewbench paper show` print."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import defaultdict
+from collections.abc import Iterable
+
+import numpy as np
+
+from skewbench import Error
+from skewbench.analysis import gpu_model
+from skewbench.analysis.papers import comparison, costs, metrics, published, verdict
+from skewbench.analysis.papers.comparison import RATES, SAME, CellResult
+from skewbench.analysis.papers.published import PublishedCell, PublishedTable
+from skewbench.analysis.papers.verdict import Judgement, Sample
+from skewbench.analysis.report.layout import Block
+from skewbench.analysis.report.result_table import sampling_notes
+from skewbench.analysis.runs import stored
+
+GPU = "A100"
+DATA = {
+    "cifar10": "skewbench data fetch cifar10",
+    "cifar100": "skewbench data fetch cifar100",
+    "file:imagenet.h5": "your own copy of ImageNet (partitions/README.md)",
+    "own": "see bench/python/examples/README.md",
+}
+FEWEST_CELLS_ON_ONE_SIDE = 5  # fewer often lie on one side of the paper by chance
+
+
+def list_block() -> Block:
+    """Returns a row for each published table, with the estimated cost of running it at one learning rate."""
+    known = costs.Costs()
+    gpu = gpu_model.load_gpus()[GPU]
+    rows, processors = [], set()
+    for table in map(published.load_table, published.table_names()):
+        runs = comparison.missing_runs(table, table.cells, results=[])
+        on_cpu = known.estimate(runs)
+        processors |= on_cpu.processors
+        on_gpu = costs.Estimate(math.nan)
+        if on_cpu.processors:
+            operations = sum(map(known.operations, runs))
+            on_gpu = costs.Estimate(gpu_model.predict(gpu, 0, 0, operations, 0, False).seconds)
+        rows.append([table.name, data_of(table.cells[0]), len(runs), on_cpu.hours, on_gpu.hours])
+    notes = [
+        f"core-hours: estimated from speeds measured on {', '.join(sorted(processors))}. Quadratics take seconds a run",
+        f"{GPU} h: a predicted lower bound, with all operations at the float32 peak. It was not measured",
+        "`skewbench paper show NAME` compares a table with our runs, and `skewbench paper run NAME` runs it",
+    ]
+    return Block("", ["table", "data", "runs", "core-hours", f"{GPU} h"], rows, 2, notes)
+
+
+def data_of(cell: PublishedCell) -> str:
+    """Returns the dataset as the paper names it."""
+    return cell.published["dataset"].partition(" d=")[0]
+
+
+def table_blocks(table: PublishedTable, results: list[CellResult]) -> list[Block]:
+    """Returns the published numbers beside ours: one Block for each learning rate that ran. The last has the notes."""
+    rates = [rate for rate in RATES if any(result.rate == rate for result in results)]
+    blocks = [_block_at_rate(table, results, rate) for rate in rates or [SAME]]
+    blocks[-1].notes = [
+        *_notes_on_runs(table, table.cells, results),
+        *_notes_on_numbers(table),
+        *_notes_on_verdicts(table, results),
+        *table.notes,
+    ]
+    return blocks
+
+
+def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> Block:
+    """Returns the runs behind the cell ROW/COLUMN. Raises Error if there is no such cell."""
+    cell = next((cell for cell in table.cells if cell.name == name), None)
+    if cell is None:
+        raise Error(f"{table.name} has no cell '{name}'; name a row and a column, as in '{table.cells[0].name}'")
+    results = [result for result in results if result.cell is cell]
+    rows = []
+    notes = [f"published: {_published_text(cell)}"]
+    for key in ("hyperparams", "source"):
+        if cell.published.get(key):
+            notes.append(f"{key}: {cell.published[key].replace('|', ' ')}")
+    for result in results:
+        for seed, outcome in sorted(result.runs.items()):
+            value = result.judgement.values.get(seed, math.nan)
+            origin = "stored" if isinstance(outcome.run, stored.StoredRun) else "yours"
+            rows.append([result.rate, seed, outcome.options["lr"], f"{value:.5g}", outcome.run.id, origin])
+        texts = [f"{column} {text}" for column, text in judgement_texts(result.judgement).items() if text]
+        notes.append(f"at the {result.rate} rate: {'; '.join(texts)}")
+    if results:
+        notes.append("`skewbench rerun ID` trains a stored run again, and compares the two")
+    notes += _notes_on_runs(table, [cell], results)
+    return Block(f"{table.name}: {name}", ["rate", "seed", "lr", "ours", "ID", "run"], rows, 2, notes)
+
+
+def judgement_texts(judgement: Judgement) -> dict[str, str]:
+    """Returns the columns that show a Judgement."""
+    word = judgement.verdict
+    if word == verdict.UNDECIDED and judgement.side:
+        word += f", {judgement.side}"
+    difference = ""
+    if judgement.difference:
+        middle, low, high = judgement.difference
+        difference = f"{middle:+.2f}"
+        if len(judgement.values) > 1:
+            difference += f" [{low:+.2f}, {high:+.2f}]"
+    return {
+        "ours": _summary(list(judgement.values.values()), judgement.is_ratio),
+        "verdict": word,
+        "difference": difference,
+        "failed": f"{judgement.failed} of {len(judgement.values)}" if judgement.failed else "",
+        "seeds needed": str(judgement.seeds_needed or judgement.reason),
+    }
+
+
+def _summary(values: list[float], is_ratio: bool) -> str:
+    """Formats our numbers as mean ± standard deviation, or ratios as their geometric mean."""
+    if not values:
+        return "-"
+    if np.isinf(values).any():
+        return f"missed {np.isinf(values).sum()}/{len(values)}"
+    if np.isnan(values).any():
+        return "nan"
+    sample = Sample.of(values)
+    mean = math.exp(np.log(values).mean()) if is_ratio else sample.mean
+    text = f"{mean:.1f}" if abs(mean) < 100 else f"{mean:.0f}"
+    if not is_ratio and len(values) > 1:
+        text += f" ± {sample.deviation:.2f}" if sample.deviation < 10 else f" ± {sample.deviation:.0f}"
+    return f"{text} n={len(values)}"
+
+
+def _published_text(cell: PublishedCell) -> str:
+    if not cell.published:
+        return "-"
+    return " ± ".join(filter(None, [cell.published["value"], cell.published["std"]]))
+
+
+def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) -> Block:
+    judgements = {result.cell: result.judgement for result in results if result.rate == rate}
+    texts = {cell: judgement_texts(judgements.get(cell) or verdict.without_runs(cell)) for cell in table.cells}
+    columns = [column for column in texts[table.cells[0]] if any(row[column] for row in texts.values())]
+    rows = []
+    for cell in table.cells:
+        rows.append([cell.row, cell.column, _published_text(cell), *(texts[cell][column] for column in columns)])
+    renamed = {"ours": f"ours, {rate} rate"} if judgements else {}
+    if not any(cell.is_accuracy for cell in table.cells):
+        renamed["difference"] = "difference in %"
+    header = ["", table.axis, "published", *(renamed.get(column, column) for column in columns)]
+    return Block(f"{table.title}; at {RATES[rate]}" if judgements else table.title, header, rows, 2)
+
+
+def unique(texts: Iterable[str], separator: str = ", ") -> str:
+    """Joins texts in their order, each one once."""
+    return separator.join(dict.fromkeys(texts))
+
+
+def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: list[CellResult]) -> list[str]:
+    """Says where the runs of these cells come from, which are missing, and why some get no verdict."""
+    outcomes = [outcome for result in results for outcome in result.runs.values()]
+    notes = stored.notes(outcomes)
+    if any(cell.is_accuracy for cell in cells):
+        notes += sampling_notes(outcome.run.worker_counts for outcome in outcomes)
+    outdated = {outcome.name for outcome in outcomes if outcome.outdated}
+    if outdated:
+        notes.append(f"OUTDATED: {len(outdated)} of your runs were produced by different sources")
+    for reason in dict.fromkeys(reason for cell in cells for reason in cell.no_verdict):
+        affected = [cell for cell in cells if reason in cell.no_verdict]
+        notes.append(f"{verdict.NO_VERDICT}{_for_cells(affected, cells)}: {reason}")
+    if any(result.departures for result in results):
+        notes.append(_departures_note(results))
+    missing = comparison.missing_runs(table, cells, results)
+    if missing:
+        notes.append(_missing_note(table, missing))
+    return notes
+
+
+def _for_cells(some: list[PublishedCell], cells: list[PublishedCell]) -> str:
+    """Names a whole row by its label, and any other cell as ROW/COLUMN. All cells need no names."""
+    other_rows = {cell.row for cell in cells if cell not in some}
+    if not other_rows:
+        return ""
+    names = [cell.name if cell.row in other_rows else cell.row for cell in some]
+    return " for " + unique((f"'{name}'" for name in names), " and ")
+
+
+def _departures_note(results: list[CellResult]) -> str:
+    rows = defaultdict(set)
+    for result in results:
+        for departure in result.departures:
+            rows[departure].add(result.cell.row)
+    all_rows = {result.cell.row for result in results}
+    parts = []
+    for departure, its_rows in rows.items():
+        where = "" if its_rows == all_rows else f" ({', '.join(sorted(its_rows))})"
+        parts.append(f"{departure.option} {departure.published} / {departure.ours}{where}")
+    return f"{verdict.NOT_COMPARABLE}: different set-up; published / ours: {'; '.join(parts)}"
+
+
+def _missing_note(table: PublishedTable, missing: list[dict]) -> str:
+    note = f"missing runs: {len(missing)}"
+    estimate = costs.Costs().estimate(missing)
+    if not math.isnan(estimate.seconds):
+        note += f", {estimate.text()}"
+    for dataset in sorted({run["dataset"] for run in missing} & DATA.keys()):
+        note += f". Data: {DATA[dataset]}"
+    return f"{note}. Command: skewbench paper run {table.name}"
+
+
+def _notes_on_numbers(table: PublishedTable) -> list[str]:
+    """Says what the paper measured, and what we measure."""
+    theirs = [re.sub(r"round \d+", "that round", cell.published["metric"]) for cell in table.cells if cell.published]
+    notes = [
+        f"published: {unique(theirs, ' / ')}",
+        f"ours: {unique(map(_metric_text, table.cells), ' / ')}; mean ± standard deviation of n seeds",
+    ]
+    if table.against:
+        notes.append(
+            f"ours are relative to the same case with {' '.join(table.against.values())}: "
+            "accuracy as ours minus baseline, cost as baseline divided by ours"
+        )
+    if table.assumed:
+        assumed = ", ".join(f"{option} {value}" for option, value in table.assumed.items())
+        notes.append(f"not published, so assumed: {assumed}")
+    return notes
+
+
+def _metric_text(cell: PublishedCell) -> str:
+    label = metrics.label(cell.metric)
+    if not cell.is_accuracy:
+        return label
+    if cell.epoch:
+        return f"{label}, that round"
+    if cell.last == 1:
+        return f"{label}, the last evaluation"
+    return f"{label}, mean of the last {cell.last} evaluations"
+
+
+def _notes_on_verdicts(table: PublishedTable, results: list[CellResult]) -> list[str]:
+    """Explains the verdict and the columns after it."""
+    margins = unique((cell.margin_text for cell in table.cells), " / ")
+    notes = [
+        f"AGREES: the whole 95 % interval of ours minus published is within {margins}; OFF: none of it is; "
+        "UNDECIDED: neither; lower, higher: the interval excludes zero"
+    ]
+    compared = [result for result in results if result.judgement.difference]
+    if any(verdict.published_sample(result.cell).count == math.inf for result in compared):
+        notes.append("a published value without a known spread and number of seeds counts as exact")
+    if any(result.judgement.failed for result in results):
+        notes.append("failed: runs that diverged, or ended within a point of chance level. They count like all others")
+    reasons = {result.judgement.reason for result in results}
+    if any(reasons):
+        meanings = "".join(f". '{key}': {text}" for key, text in verdict.REASONS.items() if key in reasons)
+        notes.append(f"seeds needed: our total for a verdict, if our mean and spread stay as they are{meanings}")
+    shifted = _rows_on_one_side(compared)
+    if shifted:
+        notes.append(f"all differences of a row have one sign: {'; '.join(shifted)}")
+    if results:
+        notes.append(f"the runs of a cell: skewbench paper show {table.name} --cell '{results[0].cell.name}'")
+    return notes
+
+
+def _rows_on_one_side(compared: list[CellResult]) -> list[str]:
+    rows = defaultdict(list)
+    for result in compared:
+        rows[f"{result.cell.row} at the {result.rate} rate"].append(result.judgement.difference.middle)
+    shifted = []
+    for row, differences in rows.items():
+        low, high = min(differences), max(differences)
+        if len(differences) >= FEWEST_CELLS_ON_ONE_SIDE and (low > 0 or high < 0):
+            shifted.append(f"{row} ({low:+.1f} to {high:+.1f})")
+    return shifted
