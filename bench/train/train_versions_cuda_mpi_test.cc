@@ -17,6 +17,7 @@ namespace {
 struct Trained {
   std::string model;  // a model that uses the operation
   const char* options = "";
+  const char* topology = "ring";
 };
 
 /// The smallest network in which the operation occurs.
@@ -25,6 +26,7 @@ Trained network_with(const std::string& operation, const std::string& idea) {
   if (operation == "add") return {"synthetic:4x4x1,4,16,4/resnet20/none"};
   if (operation == "dropout") return {"synthetic:12x12x1,4,16,4/alexnet/none"};
   if (operation == "copy_channels") return {"synthetic:2x2x1,4,16,4/googlenet/none"};
+  if (operation == "transpose") return {"synthetic:12x12x1,4,16,4/lenet/group", "", "double_binary_trees:pytorch"};
   if (operation.starts_with("renormalise")) return {"synthetic:12x12x1,4,16,4/lenet/batch_renorm"};
   if (operation == "augment" && idea == "bilinear") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=resized_crop"};
   if (operation == "augment") return {"synthetic:12x12x1,4,16,4/lenet/group", "/augment=mirror+crop:1"};
@@ -46,8 +48,8 @@ double error_of_update(const Outcome& got, const Outcome& want) {
 }
 
 Outcome one_step(const Trained& trained, const exchange::Communicator& alone, const std::string& options) {
-  const Settings settings = parse_case(std::string("train:") + trained.model + "/ring/n2/iid/d_psgd/seed3/batch=2/eval-samples=2" +
-                                       "/init=fan-in" + trained.options + options);
+  const Settings settings = parse_case(fmt::format("train:{}/{}/n2/iid/d_psgd/seed3/batch=2/eval-samples=2/init=fan-in{}{}", trained.model,
+                                                   trained.topology, trained.options, options));
   return train(settings, alone, {.steps = 1, .steps_per_epoch = 1, .evaluate = true});
 }
 

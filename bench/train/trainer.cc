@@ -1,6 +1,7 @@
 #include "bench/train/trainer.h"
 
 #include "bench/train/tasks/make_task.h"
+#include "bench/train/tasks/pytorch_order.h"
 #include "kernels/device/device.h"
 
 namespace skewbench::train {
@@ -58,6 +59,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   const int ranks_on_host = queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
+    if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());
     task_->use_memory(state_.memory());
     task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),

@@ -21,6 +21,12 @@ struct Family {
   std::vector<MixingMatrix> (*weights)(int workers, const std::string& argument) = nullptr;
 };
 
+/// The graphs do not depend on `order`. It tells the driver how to number the coordinates (bench/train/tasks/pytorch_order.h).
+Graphs double_binary_trees(int workers, const std::string& order) {
+  REQUIRE(order.empty() || order == "pytorch", "double_binary_trees takes only the argument 'pytorch', not '{}'", order);
+  return {binary_tree(workers, false), binary_tree(workers, true)};
+}
+
 // To add a topology: a function in families.h and a line here.
 const Family kFamilies[] = {
     {"ring", "", "Each worker is linked to the next and the previous", 1, [](int n, const std::string&) { return Graphs{ring(n)}; }},
@@ -28,8 +34,7 @@ const Family kFamilies[] = {
     {"star", "", "Worker 0 is linked to all others", 1, [](int n, const std::string&) { return Graphs{star(n)}; }},
     {"complete", "", "All pairs of workers are linked", 1, [](int n, const std::string&) { return Graphs{complete(n)}; }},
     {"binary_tree", "", "Worker w > 0 has the parent w / 2", 1, [](int n, const std::string&) { return Graphs{binary_tree(n, false)}; }},
-    {"double_binary_trees", "", "Mirrored binary trees for even and odd coordinates", 2,
-     [](int n, const std::string&) { return Graphs{binary_tree(n, false), binary_tree(n, true)}; }},
+    {"double_binary_trees", "[:pytorch]", "Mirrored binary trees for even and odd coordinates", 2, double_binary_trees},
     {"torus", "", "A periodic grid, as square as possible, sides >= 3", 1, [](int n, const std::string&) { return Graphs{torus(n)}; }},
     {"exponential", "", "Directed: worker i sends to i + 1, i + 2, i + 4, ...", 1,
      [](int n, const std::string&) { return Graphs{exponential(n)}; }},

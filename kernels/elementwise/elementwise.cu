@@ -10,6 +10,7 @@
 // Dropout    A thread handles the four elements of a Philox block: 40 multiplications per 16 bytes in and out. blockIdx.x selects the
 //            sample, which may have up to 2^26 elements at any alignment.
 // Channels   One warp per pixel, with lanes on adjacent channels. Many channels give full cache lines. Any strides.
+// Transpose  One block per matrix. Stores are coalesced. Loads are strided, and rely on the cache: a 3x3 filter of 512 channels has 18 KiB.
 // Numerics   One rounding per element, as in the reference. The ReLU propagates NaN.
 #include "kernels/device/cuda_check.h"
 #include "kernels/elementwise/elementwise.h"
@@ -105,6 +106,12 @@ __global__ void copy_channels_kernel(int64_t pixels, int64_t channels, const flo
     for (int64_t c = lane; c < channels; c += device::kWarp) y[p * y_stride + c] = x[p * x_stride + c];
 }
 
+__global__ void transpose_kernel(unsigned rows, unsigned columns, const float* x, float* y) {
+  const unsigned size = rows * columns;
+  const int64_t first = int64_t{blockIdx.x} * size;
+  for (unsigned e = threadIdx.x; e < size; e += kBlock) y[first + e] = x[first + e % rows * columns + e / rows];
+}
+
 template <int version>
 unsigned blocks(int64_t count) {
   return device::grid_stride_blocks(version == 1 ? count : ceil_div(count, 4), kBlock);
@@ -158,6 +165,12 @@ void launch<1>(const CopyChannels& a, void*, device::Stream stream) {
   copy_channels_kernel<<<device::grid_stride_blocks(device::kWarp * a.pixels, kBlock), kBlock, 0, stream>>>(a.pixels, a.channels, a.x,
                                                                                                             a.x_stride, a.y, a.y_stride);
   CUDA_LAUNCHED(copy_channels_kernel);
+}
+template <>
+void launch<1>(const Transpose& a, void*, device::Stream stream) {
+  const auto rows = static_cast<unsigned>(a.rows), columns = static_cast<unsigned>(a.columns);
+  transpose_kernel<<<static_cast<unsigned>(a.n), kBlock, 0, stream>>>(rows, columns, a.x, a.y);
+  CUDA_LAUNCHED(transpose_kernel);
 }
 
 }  // namespace skewbench::elementwise

@@ -1,4 +1,4 @@
-// ReLU, addition, dropout, channel concatenation and image conversion. All implementations are bit-identical.
+// ReLU, addition, dropout, channel concatenation, transposition and image conversion. All implementations are bit-identical.
 #pragma once
 
 #include <cstdint>
@@ -100,5 +100,16 @@ struct BasicCopyChannels {
   int64_t bytes_written() const { return 4 * pixels * channels; }
 };
 SKEWBENCH_OPERATION(CopyChannels, copy_channels_versions);
+
+/// y[i, c, r] = x[i, r, c] for n matrices of rows x columns. Moves the channels of filters to the front or back. x and y must not overlap.
+template <class T>
+struct BasicTranspose {
+  int64_t n, rows, columns;
+  const T* x;
+  T* y;
+  int64_t bytes_read() const { return 4 * n * rows * columns; }
+  int64_t bytes_written() const { return 4 * n * rows * columns; }
+};
+SKEWBENCH_OPERATION(Transpose, transpose_versions);
 
 }  // namespace skewbench::elementwise

@@ -132,6 +132,23 @@ TEST(ElementwiseCuda, CopyChannels) {
   check(25, 5, 7, 6);
 }
 
+TEST(ElementwiseCuda, Transpose) {
+  NEEDS_DEVICE();
+  const auto check = [](int64_t n, int64_t rows, int64_t columns) {
+    const auto x = values(n * rows * columns, 1);
+    AlignedVector<float> want(x.size());
+    run_ref(Transpose{n, rows, columns, x.data(), want.data()});
+    const DeviceArray<float> in(x);
+    DeviceArray<float> out(n * rows * columns);
+    run_version(transpose_versions()[0], "transpose", Transpose{n, rows, columns, in.data(), out.data()});
+    EXPECT_TRUE(same_bytes(out.download(), want)) << n << " matrices of " << rows << " x " << columns;
+    EXPECT_TRUE(in.intact() && out.intact());
+  };
+  for (const int64_t n : {1, 3})
+    for (const int64_t rows : {1, 9, 32})
+      for (const int64_t columns : {1, 8, 70}) check(n, rows, columns);
+}
+
 TEST(ElementwiseCuda, RejectsInvalidArguments) {
   NEEDS_DEVICE();
   DeviceArray<float> out(8);

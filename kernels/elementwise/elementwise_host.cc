@@ -71,4 +71,13 @@ void run_host(const CopyChannels& a) {
   for (int64_t p = 0; p < pixels; ++p) std::copy_n(x + p * x_stride, channels, y + p * y_stride);
 }
 
+// Writes in order. The strided reads stay within one matrix, which the cache holds if it is a filter.
+void run_host(const Transpose& a) {
+  const auto [n, rows, columns, x, y] = a;
+  float* out = y;
+  for (int64_t i = 0; i < n; ++i)
+    for (int64_t c = 0; c < columns; ++c)
+      for (int64_t r = 0; r < rows; ++r) *out++ = x[(i * rows + r) * columns + c];
+}
+
 }  // namespace skewbench::elementwise

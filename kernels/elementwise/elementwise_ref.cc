@@ -42,11 +42,20 @@ void run_ref(const BasicCopyChannels<T>& a) {
     for (int64_t c = 0; c < channels; ++c) y[p * y_stride + c] = x[p * x_stride + c];
 }
 
+template <class T>
+void run_ref(const BasicTranspose<T>& a) {
+  const auto [n, rows, columns, x, y] = a;
+  for (int64_t i = 0; i < n; ++i)
+    for (int64_t r = 0; r < rows; ++r)
+      for (int64_t c = 0; c < columns; ++c) y[(i * columns + c) * rows + r] = x[(i * rows + r) * columns + c];
+}
+
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicReluForward);
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicReluBackward);
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicAdd);
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicImageToReal);
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicDropout);
 SKEWBENCH_INSTANTIATE_REFERENCE(BasicCopyChannels);
+SKEWBENCH_INSTANTIATE_REFERENCE(BasicTranspose);
 
 }  // namespace skewbench::elementwise

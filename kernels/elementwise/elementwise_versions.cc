@@ -1,6 +1,7 @@
 #include "kernels/elementwise/elementwise.h"
 
 #include <algorithm>
+#include <limits>
 
 #include "kernels/device/choice.h"
 
@@ -49,6 +50,15 @@ std::string within_rows(const CopyChannels& a) {
   return "";
 }
 
+std::string whole_matrices(const Transpose& a) {
+  if (a.n < 1 || a.rows < 1 || a.columns < 1)
+    return fmt::format("{} matrices of {} x {}: all sizes must be at least one", a.n, a.rows, a.columns);
+  if (a.n > device::kMaxBlocks || a.rows > std::numeric_limits<int32_t>::max() / a.columns)
+    return fmt::format("{} matrices of {} x {}: too many for a grid", a.n, a.rows, a.columns);
+  return "";
+}
+
+const device::Version<Transpose> kTranspose[] = {{1, "block_per_matrix", whole_matrices, device::no_workspace, launch<1>}};
 const device::Version<Dropout> kDropout[] = {{1, "quad_per_thread", whole_samples, device::no_workspace, launch<1>}};
 const device::Version<CopyChannels> kCopyChannels[] = {{1, "warp_per_pixel", within_rows, device::no_workspace, launch<1>}};
 
@@ -65,8 +75,9 @@ device::Versions<Add> add_versions() { return {"add", kVersions<Add>, kPreferred
 device::Versions<ImageToReal> image_to_real_versions() { return {"image_to_real", kVersions<ImageToReal>, kPreferred}; }
 device::Versions<Dropout> dropout_versions() { return {"dropout", kDropout, {{"quad_per_thread"}}}; }
 device::Versions<CopyChannels> copy_channels_versions() { return {"copy_channels", kCopyChannels, {{"warp_per_pixel"}}}; }
+device::Versions<Transpose> transpose_versions() { return {"transpose", kTranspose, {{"block_per_matrix"}}}; }
 
 const device::Registered kRegistered(relu_forward_versions(), relu_backward_versions(), add_versions(), image_to_real_versions(),
-                                     dropout_versions(), copy_channels_versions());
+                                     dropout_versions(), copy_channels_versions(), transpose_versions());
 
 }  // namespace skewbench::elementwise

@@ -10,6 +10,7 @@
 #include "bench/train/tasks/collaboration.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/python_task.h"
+#include "bench/train/tasks/pytorch_order.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
@@ -213,9 +214,13 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
   if (const std::string& init = settings.options.text("init"); init != "published") architecture.start_from_fan_in(init == "pytorch");
   const InputTransform transform = input_transform(settings.options.text("pixels"), dataset);
   const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
+  const auto ordered = [&](std::unique_ptr<Network> network) -> std::unique_ptr<Task<float>> {
+    if (settings.topology.name == kTreesInPytorchOrder) return in_pytorch_order(std::move(network));
+    return network;
+  };
   if (!memory.on_device() || kernels == Kernels::ref)
-    return on_host(std::make_unique<Network>(std::move(architecture), transform, kernels, settings.threads));
-  return std::make_unique<Network>(std::move(architecture), transform, memory.queue());
+    return on_host(ordered(std::make_unique<Network>(std::move(architecture), transform, kernels, settings.threads)));
+  return ordered(std::make_unique<Network>(std::move(architecture), transform, memory.queue()));
 }
 
 }  // namespace skewbench::train
