@@ -35,7 +35,8 @@ void append_file(const std::filesystem::path& path, int64_t records, int64_t lab
 
 std::filesystem::path find_cifar(const std::string& directory, const std::string& name, const std::string& file) {
   const std::string advice = fmt::format(
-      "run 'make data DATASET={}', which downloads the binary version; with FROM=PATH it converts an archive or the Python version", name);
+      "run 'skewbench data fetch {}', which downloads the binary version; with --from PATH it converts an archive or the Python version",
+      name);
   return find_dataset({name, file, {name + "-batches-bin", name + "-binary", "cifar"}, advice}, directory);
 }
 

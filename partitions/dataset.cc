@@ -105,8 +105,8 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
 std::vector<Named> list_datasets() {
   return {
       {"fashion_mnist", "60,000 + 10,000 clothing images, 28x28x1, 10 classes (IDX files, gzipped or plain)"},
-      {"cifar10", "50,000 + 10,000 photographs, 32x32x3, 10 classes: 'make data DATASET=cifar10' downloads them"},
-      {"cifar100", "50,000 + 10,000 photographs, 32x32x3, 100 classes: 'make data DATASET=cifar100' downloads them"},
+      {"cifar10", "50,000 + 10,000 photographs, 32x32x3, 10 classes: 'skewbench data fetch cifar10' downloads them"},
+      {"cifar100", "50,000 + 10,000 photographs, 32x32x3, 100 classes: 'skewbench data fetch cifar100' downloads them"},
       {"ag_news", "120,000 + 7,600 articles as hashed word counts, 1x4096x1, 4 classes, for mlp and logistic (train.csv, test.csv)"},
       {"file:PATH", "your own images in an HDF5 file (see partitions/own_images.md)"},
       {"synthetic:HxWxC,CLASSES,TRAIN,TEST",

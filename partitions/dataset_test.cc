@@ -223,7 +223,7 @@ TEST(Cifar100, TakesTheFineLabel) {
   EXPECT_EQ(std::to_integer<int>(dataset.train.sample(2, dataset.shape)[1]), 2 * 50 + 80);  // the first pixel's green
   write("train.bin", 5 * kRecords, 86);
   EXPECT_EQ(refusal([&] { load_cifar100(folder.path(), kRecords); }), train + " holds label 100 at record 14, expected 0 to 99");
-  EXPECT_NE(refusal([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("make data DATASET=cifar100"), std::string::npos);
+  EXPECT_NE(refusal([&] { load_dataset("cifar100", folder.path("nowhere"), 1); }).find("skewbench data fetch cifar100"), std::string::npos);
 }
 
 // Hash buckets, computed independently: "ford" 2332, "s" 1410, "5" 208, "cars" 3542.

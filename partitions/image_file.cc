@@ -110,7 +110,7 @@ Split load_split(hid_t file, const std::string& path, const std::string& part, s
 Dataset load_image_file(const std::string& path) {
   const Handle file = hdf5::open_input(path);
   REQUIRE(H5Lexists(file, "source_keys", H5P_DEFAULT) <= 0 || hdf5::read_text(file, kContentDigits),
-          "{} is incomplete: run the same prepare command again to finish it", path);
+          "{} is incomplete: run the same 'skewbench data prepare' again to finish it", path);
   Dataset dataset;
   dataset.source = path;
   std::vector<int64_t> train, test;

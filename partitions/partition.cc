@@ -142,7 +142,7 @@ const std::vector<Partitioner>& partitioners() {
          REQUIRE(r.samples, "skew 'similar' needs the samples, but only labels were given");
          return similar_partition(*r.samples, r.workers, r.seed);
        }},
-      {"file", "PATH", 0, 0, "a partition file written by build/bin/partition", partition_of_file},
+      {"file", "PATH", 0, 0, "a partition file written by 'skewbench data split'", partition_of_file},
   };
   return table;
 }

@@ -1,6 +1,6 @@
-// build/bin/partition: partitions a training set, shows each worker's classes and optionally saves the partition.
+// `skewbench data split`: partitions a training set, shows each worker's classes and optionally saves the partition.
 //
-//   build/bin/partition --skew dirichlet:0.1 --workers 16 --out split.h5 --figure split.svg
+//   skewbench data split --skew dirichlet:0.1 --workers 16 --out split.h5 --figure split.svg
 #include <CLI/CLI.hpp>
 
 #include <cerrno>
@@ -65,7 +65,7 @@ void run(const Options& options) {
   const auto [data_name, located] = name_by_content(one_spelling(options.dataset), options.data);
   const auto [skew_name, skew] = name_by_content(one_spelling(options.skew), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
-          "skew '{}' changes images, which a partition file cannot store: pass it to train directly", skew_name);
+          "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
   const Dataset dataset = load_dataset(located, options.data, options.seed);
   for (const std::string& warning : data_warnings(dataset)) fmt::print("WARNING: {}\n", warning);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};

@@ -35,7 +35,7 @@ fs::path find_file(const std::string& path, const std::string& folder) {
   fail("{} is missing{}; specify its folder with --data", path, folder.empty() ? "" : " in " + folder);
 }
 
-/// Returns the checksum stored in the file, as by build/bin/prepare, if there is one.
+/// Returns the checksum stored in the file, as by `skewbench data prepare`, if there is one.
 std::optional<std::string> stored_checksum(const fs::path& path) {
   hdf5::silence();
   return H5Fis_hdf5(path.c_str()) > 0 ? hdf5::read_text(hdf5::open_input(path), kContentDigits) : std::nullopt;

@@ -1,4 +1,5 @@
 // The main program and the training loop: mpirun -np R build/bin/train [options] --out FILE.h5 trains one case.
+// `skewbench train` starts it that way.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <hdf5.h>
@@ -60,7 +61,6 @@ int run(int argc, char** argv) {
   CommandLine line;
   try {  // All ranks have the same command line, so only rank 0 prints.
     line = parse_command_line({argv + 1, argv + argc});
-    if (!line.remark.empty() && is_rank_zero()) fmt::print(stderr, "note: {}\n", line.remark);
     if (!line.queries.empty()) {
       const std::string answer = answer_queries(line);
       if (is_rank_zero()) fmt::print("{}", answer);

@@ -88,7 +88,7 @@ int main(int argc, char** argv) {
   app.add_option("--model", options.model, "Model size, such as 40MB");
   app.add_option(
       "--from", options.from,
-      "Take latency and bandwidth from a comm_bench\nresult (FILE.h5). Without --workers, compare\nits times with the predictions");
+      "Take latency and bandwidth from a result of\n'skewbench bench comm'. Without --workers,\ncompare its times with the predictions");
   app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
   for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy"}) app.get_option(option)->needs("--compare");
   CLI11_PARSE(app, argc, argv);

@@ -39,7 +39,7 @@ const OptionGroup kExecution = {
 
 const OptionGroup kOutput = {
     "Case and result",
-    {{"out", "", "Result file, NAME.h5. FOLDER/ stands for FOLDER/TOPOLOGY-ALGORITHM-SKEW-DIGITS.h5.", kCommon},
+    {{"out", "", "Result file NAME.h5, or a FOLDER/ for it. In a folder its name is TOPOLOGY-ALGORITHM-SKEW-ID.h5.", kCommon},
      {"case", "", "All options as one string, as printed in logs.", kCommon},
      {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
      {"trace", "", "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the case."}}};
@@ -223,10 +223,6 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.cuda_streams = static_cast<int>(streams);
   line.checkpoints.seconds = 60 * parse_number(given["checkpoint-every"], "--checkpoint-every");
   REQUIRE(line.checkpoints.seconds >= 0, "--checkpoint-every must be at least 0 minutes, not {}", given["checkpoint-every"]);
-  if (const std::string old = given["if-changed"]; old == "go-on" || old == "begin-anew") {
-    given["if-changed"] = old == "go-on" ? "resume" : "restart";
-    line.remark = fmt::format("--if-changed {} is now called {}", old, given["if-changed"]);
-  }
   const std::vector<std::string> actions = {"refuse", "resume", "restart"};  // in the order of IfChanged
   const auto action = std::ranges::find(actions, given["if-changed"]);
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);

@@ -14,7 +14,6 @@ struct CommandLine {
   bool cuda_graph = true;
   bool preflight = false;
   CheckpointRules checkpoints;
-  std::string remark;                ///< a notice about a renamed value, or empty
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
 };
 
