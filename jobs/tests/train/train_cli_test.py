@@ -1,4 +1,4 @@
-"""Tests invalid input to build/bin/train: one error line, a non-zero exit code on every rank, no hang and no leftover files."""
+"""Invalid input to the driver gives one error line and a non-zero exit code on every rank, and leaves no file."""
 
 import gzip
 import os
@@ -8,7 +8,7 @@ import subprocess
 from unittest import mock
 
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.helpers import COMMAND, SECONDS, TRAIN, TrainTest, idx, small, write_images
+from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, idx, small, write_images
 from skewbench.paths import ROOT
 
 
@@ -224,20 +224,6 @@ class Launches(TrainTest):
     def test_more_ranks_than_workers(self):
         self.assert_refused("3 ranks", *small(workers="2", topology="chain"), ranks=3)
 
-    def test_jobs_train_oversubscribes_and_ends_with_the_drivers_output(self):
-        script = [
-            *COMMAND,
-            "--ranks",
-            "3",
-            *small(),
-            "--out",
-            self.out / "x.h5",
-        ]
-        for code, stream, last in ((0, "stdout", "epoch 1.00 "), (1, "stderr", "train: .*exists")):
-            done = subprocess.run(script, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=SECONDS)
-            self.assertEqual(done.returncode, code, done.stderr)
-            self.assertRegex(getattr(done, stream).splitlines()[-1], last)
-
     def test_a_clusters_network_is_left_alone(self):
         def chosen(**variables):
             with mock.patch.dict(os.environ, variables, clear=True):
@@ -386,9 +372,3 @@ class Files(TrainTest):
             write_images(self.folder / "data", **changes)
             self.assert_refused(sentence, *options)
         self.assert_refused("(missing|directory|folder)", "--data", str(self.folder / "nowhere"))
-
-
-class RenamedValues(TrainTest):
-    def test_the_remark_does_not_look_like_an_error(self):
-        code, _, errors = self.run_train(*small(**{"if-changed": "go-on"}), "--show-case")
-        self.assertEqual((code, errors), (0, "note: --if-changed go-on is now called resume\n"))

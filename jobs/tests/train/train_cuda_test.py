@@ -6,8 +6,7 @@ import h5py
 
 from skewbench.jobs.gpu import cuda_build
 from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, words
-
-BUILD = TRAIN.parents[1]  # one test needs "bin/train"
+from skewbench.paths import BUILD
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
 SMALL = {
@@ -163,7 +162,7 @@ class Refusals(CudaTest):
         self.refuse("quadratics are in double", {"dataset": "quadratics", "model": "quadratics"}, ranks=1)
 
     def test_the_real_cuda_build_reports_a_missing_gpu(self):
-        self.program = BUILD / "bin/train"
+        self.program = TRAIN
         code, _, output = self.run_train(*words(SMALL), "--out", str(self.out / "x.h5"))
         if code == 0:
             self.skipTest("this machine has a GPU")

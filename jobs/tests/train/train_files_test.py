@@ -9,8 +9,8 @@ import zlib
 import h5py
 import numpy as np
 
-from skewbench.analysis.tests.fixture import ROOT
-from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, small
+from skewbench.jobs.tests.train.helpers import TrainTest, small
+from skewbench.paths import BUILD, ROOT
 
 SHAPE, CLASSES = (6, 5, 3), 3
 OWN = {"model": "logistic", "workers": "2", "batch": "4", "eval-samples": "4", "epochs": "1"}
@@ -48,9 +48,7 @@ class FilesTest(TrainTest):
         return case.strip()
 
     def partition(self, *options):
-        done = subprocess.run(
-            [TRAIN.parents[1] / "bin/partition", *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-        )
+        done = subprocess.run([BUILD / "bin/partition", *options], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout
 

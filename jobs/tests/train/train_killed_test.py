@@ -1,5 +1,7 @@
-"""Tests runs in which one rank is killed, hangs or is terminated. Every other rank must report what it is waiting for, the exit code
-must be non-zero, and no process may remain."""
+"""Runs in which one rank is killed, hangs or is terminated.
+
+Every other rank must report what it is waiting for, the exit code must be non-zero, and no process may remain.
+"""
 
 import os
 import random
@@ -22,8 +24,10 @@ EDGE = re.compile(
 
 class Termination(RunTest):
     def end(self, how, *more, delay=None):
-        """Starts a run, calls how(launcher pid, {rank: pid}) to end it, and returns its output. The call comes `delay` seconds after
-        the ranks start or, by default, during training."""
+        """Starts a run, calls how(launcher pid, {rank: pid}) to end it, and returns its output.
+
+        The call comes `delay` seconds after the ranks start or, by default, during training.
+        """
         out = self.folder / f"{time.monotonic_ns()}.h5"
         process = self.start({**ENDLESS, **dict(more)}, RANKS, out)
         while delay is None and not process.stdout.readline().startswith("epoch"):
@@ -58,7 +62,7 @@ class Termination(RunTest):
         }
 
     def assert_named(self, output, culprit):
-        """Checks that every other rank waits for the culprit, directly or indirectly. Returns how many wait for messages."""
+        """Checks that all others wait for the culprit, directly or not. Returns how many wait for messages."""
         if self.launcher.kind == launch.MPICH:  # MPICH kills the other ranks before they can report
             return RANKS - 1
         reports, waits = self.reports(output), {}
@@ -80,7 +84,8 @@ class Termination(RunTest):
         while kills < 3 or named == 0:  # they may all be in MPI_Allreduce
             self.assertLess(kills, 20, "no rank ever waited for a message")
             culprit, kills = random.randrange(RANKS), kills + 1
-            named += self.assert_named(self.end(lambda _, ranks: os.kill(ranks[culprit], signal.SIGKILL)), culprit)
+            output = self.end(lambda _, ranks, victim=culprit: os.kill(ranks[victim], signal.SIGKILL))
+            named += self.assert_named(output, culprit)
 
     def test_a_rank_that_is_killed_while_it_starts(self):
         def kill(_, ranks):

@@ -1,5 +1,8 @@
-"""Tests several MPI libraries. Each launcher forwards a stop request and returns the exit code, a run resumes under another library with
-the same bits, and the program rejects a launcher from the wrong library."""
+"""Runs under several MPI libraries.
+
+Each launcher forwards a stop request and returns the exit code, a run resumes under another library with the same
+bits, and the program rejects a launcher from the wrong library.
+"""
 
 import os
 import shutil
@@ -7,8 +10,9 @@ import signal
 
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents
+from skewbench.paths import BUILD
 
-OTHER = TRAIN.parent.parent.with_name(f"{TRAIN.parent.parent.name}-other-mpi") / "bin/train"
+OTHER = BUILD.with_name(f"{BUILD.name}-other-mpi") / "bin/train"
 LONG = {**SMALL, "eval-every": "0.25", "epochs": "200", "eval-samples": "8"}
 
 

@@ -1,5 +1,8 @@
-"""The driver's options for published set-ups against NumPy: pixels, initial values, lengths in steps, points of evaluation, FedAvg by
-local epochs and --stop-at. Each worker holds copies of one image, so its gradient does not depend on the order of its samples."""
+"""The driver's options for published set-ups, against NumPy.
+
+They are pixels, initial values, lengths in steps, points of evaluation, FedAvg by local epochs and --stop-at. Each
+worker holds copies of one image, so its gradient does not depend on the order of its samples.
+"""
 
 import re
 import signal
@@ -203,7 +206,7 @@ class Formulas(RunTest):
                 )  # all wait for the largest shard
 
     def test_fednova_descends_the_objective_of_all_samples(self):
-        """At a small rate, FedAvg follows a gradient that counts large shards twice: by their weights and by their steps."""
+        """At a small rate, FedAvg's gradient counts large shards twice: by their weights and by their steps."""
         for nova, is_consistent in (("on", True), ("on,mu=10000", True), ("off", False)):
             x = self.train(
                 {

@@ -1,4 +1,4 @@
-"""Tests how the ranks of build/bin/train start: the thread level that they ask of MPI, and ranks that differ from the others."""
+"""How the driver's ranks start: the thread level that they ask of MPI, and ranks that differ from the others."""
 
 import os
 import subprocess
@@ -18,7 +18,7 @@ int MPI_Init_thread(int* argc, char*** argv, int required, int* provided) {
 
 class Start(RunTest):
     def run_with(self, variable, options=SMALL):
-        """Runs three ranks, of which rank 1 has `variable`, as NAME=VALUE. Returns exit code, output and the result's path."""
+        """Runs three ranks, of which rank 1 has `variable` (NAME=VALUE). Returns exit code, output and result path."""
         out = self.folder / f"{len(list(self.folder.iterdir()))}.h5"
         train = (
             "sh",

@@ -1,5 +1,7 @@
-"""Injects a fault into a run, repeats the command, and checks that the result is bit-identical to that of an undisturbed run.
-`make test-full` records the outcomes in results/summaries/faults.md."""
+"""Injects a fault into a run, repeats the command, and expects the bits of an undisturbed run.
+
+`make test-full` lists the outcomes in build/faults.md, of which results/summaries/faults.md is a copy.
+"""
 
 import contextlib
 import os
@@ -14,9 +16,10 @@ import unittest
 from pathlib import Path
 
 from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.tests.fixture import ROOT, wait_for
+from skewbench.analysis.tests.fixture import wait_for
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, rows_of
+from skewbench.paths import BUILD
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
@@ -39,8 +42,10 @@ def tearDownModule():
         for row in [("Fault", "Response", "Repeating the command"), ("---",) * 3, *sorted(outcomes)]
     )
     if IS_FULL and started_tests == set(unittest.defaultTestLoader.getTestCaseNames(Restart)):
-        (ROOT / "results/summaries/faults.md").write_text(
-            "# Fault tolerance\n\nWritten by `make test-full ONLY=train_restart_test`. Each fault hits a run of 7 workers on 2 ranks.\n"
+        (BUILD / "faults.md").write_text(
+            "# Fault tolerance\n\n"
+            "`make test-full ONLY=train_restart_test` writes this page to `build/faults.md`.\n"
+            "Each fault hits a run of 7 workers on 2 ranks.\n"
             "The command is then repeated on one rank. Every result is bit-identical to that of an undisturbed\n"
             "run, and no stray files remain.\n\n" + table
         )
@@ -95,7 +100,7 @@ class Restart(RunTest):
         return run.evaluations
 
     def restart(self, fault, message, options=ON_REQUEST, left=()):
-        """Repeats the command on one rank and returns its output. Checks the result, and that only the files `left` remain with it."""
+        """Repeats the command on one rank and returns its output. Only the result and the files `left` may remain."""
         output = self.run_train(options, 1, self.out)
         arrays, texts = contents(self.out)
         self.assertEqual((texts["status"], texts["verdict"]), ("complete", "PASSED"))
@@ -163,8 +168,9 @@ class Restart(RunTest):
                 rows = 0
             before, rows = rows, self.count_rows()
             self.assertGreaterEqual(rows, before, f"evaluations were lost; seed {seed}")
+        victims = ", ".join(f"{count} to a {victim}" for victim, count in kill_counts.items())
         self.restart(
-            f"{KILLS} x SIGKILL at random moments: {', '.join(f'{count} to a {victim}' for victim, count in kill_counts.items())}",
+            f"{KILLS} x SIGKILL at random moments: {victims}",
             f"no evaluation lost or unreadable; {ended} runs finished in between, all correct",
         )
 
@@ -202,7 +208,7 @@ class Restart(RunTest):
             "group": 65534,
             "env": {name: value for name, value in os.environ.items() if name not in places},
         }
-        # Root may write everywhere. Open MPI 5 starts nothing from a folder that the user cannot enter, such as a clone in /root.
+        # Root may write everywhere. Open MPI 5 starts nothing from a folder that the user cannot enter, such as /root.
         user = user | {"cwd": self.folder} if os.geteuid() == 0 else {}
         program = shutil.copy(TRAIN, self.folder)
         self.folder.chmod(0o755)

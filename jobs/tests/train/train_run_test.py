@@ -1,5 +1,8 @@
-"""Tests the output of build/bin/train end to end: the result schema, the same bits on any number of ranks and from --case, byte counts,
-user-supplied quadratics against NumPy, divergence, a full disk and a deleted file. For restarts, see train_restart_test.py."""
+"""The driver's output, end to end. For restarts, see train_restart_test.py.
+
+Covers the result schema, the same bits on any number of ranks and from --case, byte counts, a user's quadratics
+against NumPy, divergence, a full disk and a deleted file.
+"""
 
 import os
 import re

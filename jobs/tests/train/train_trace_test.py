@@ -1,4 +1,4 @@
-"""Tests the timeline that "bin/train" writes with --trace: its format, its agreement with the result file, and its limits."""
+"""The timeline of --trace: its format, its agreement with the result file, and its limits."""
 
 import collections
 import json
@@ -7,10 +7,10 @@ import subprocess
 
 import h5py
 
-from skewbench.analysis.tests.fixture import BUILD, FolderTest
+from skewbench.analysis.tests.fixture import FolderTest
 from skewbench.jobs.run import launch
+from skewbench.jobs.tests.train.helpers import TRAIN
 
-TRAIN = BUILD / "bin/train"
 SMALL = "--dataset synthetic:8x8x1,4,84,40 --model mlp --workers 4 --batch 3 --eval-samples 20 --epochs 6steps".split()
 
 
@@ -28,7 +28,7 @@ class TraceTest(FolderTest):
         )
 
     def own_seconds(self, spans):
-        """Returns the seconds of each phase of a rank, without those of inner spans. Fails unless the spans nest, as the format demands."""
+        """Returns a rank's seconds per phase, without those of inner spans. Fails unless the spans nest."""
         seconds = collections.Counter()
         around = []
         for span in sorted(spans, key=lambda span: (span["ts"], -span["dur"])):

@@ -1,0 +1,107 @@
+"""The commands `skewbench train`, `list` and `topology`. For signals, see jobs/tests/run/launch_signals_test.py."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+from click.testing import CliRunner
+
+from skewbench.jobs.commands import list as list_command
+from skewbench.jobs.commands import train as train_command
+from skewbench.jobs.run import train
+from skewbench.jobs.tests.train.helpers import SECONDS, TRAIN, small
+
+
+def skewbench(*arguments, **options):
+    command = [sys.executable, "-m", "skewbench", *arguments]
+    return subprocess.run(command, text=True, capture_output=True, timeout=SECONDS, **options)
+
+
+def listed(*arguments):
+    result = CliRunner().invoke(list_command.command, arguments, env={"COLUMNS": "80"}, catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def test_train_oversubscribes_and_ends_with_the_drivers_output(tmp_path):
+    arguments = ["train", "--ranks", "3", *small(), "--out", tmp_path / "x.h5"]
+    first = skewbench(*arguments)
+    assert first.returncode == 0, first.stderr
+    assert "; 3 ranks" in first.stdout
+    assert first.stdout.splitlines()[-1].startswith("epoch 1.00 ")
+
+    second = skewbench(*arguments)
+    assert second.returncode == 1
+    assert re.match("train: .*exists", second.stderr.splitlines()[-1])
+
+
+def test_without_out_the_result_goes_to_a_default_folder(tmp_path):
+    script = (
+        "import pathlib; from skewbench import paths; paths.WORK = pathlib.Path.cwd(); "
+        "from skewbench.jobs.cli import main; main()"
+    )
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    command = [sys.executable, "-c", script, "train", "--ranks", "1", *small()]
+    done = subprocess.run(command, cwd=tmp_path, env=environment, text=True, capture_output=True, timeout=SECONDS)
+    assert done.returncode == 0, done.stderr
+    assert len(list(tmp_path.glob("results/runs/train/ring-d_psgd-iid-*.h5"))) == 1
+    assert done.stdout.endswith("skewbench report results/runs/train\n")
+
+
+def test_a_dry_run_prints_the_launch_line_and_writes_nothing(tmp_path, monkeypatch):
+    monkeypatch.setattr(train, "DEFAULT_FOLDER", tmp_path / "runs")
+    monkeypatch.chdir(tmp_path)
+    options = small(workers="1", pixels="-1..1")
+    result = CliRunner().invoke(train_command.command, ["--dry-run", *options], catch_exceptions=False)
+    line = shlex.split(result.output)
+    assert line[line.index("-np") + 1] == "1", "at most one rank per worker"
+    assert line[line.index(str(TRAIN)) + 1 :] == ["--out", "runs/", *options]
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_wrong_option_is_refused_before_any_rank_starts():
+    done = skewbench("train", "--wrkers", "3", env={**os.environ, "MPIRUN": "no-such-launcher"})
+    assert (done.returncode, done.stdout) == (1, "")
+    assert done.stderr == "train: unknown option '--wrkers'; did you mean '--workers'? See --help-all\n"
+
+
+def test_the_help_has_the_commands_options_and_the_drivers():
+    output = skewbench("train", "--help").stdout
+    assert {"--ranks", "--dry-run", "--workers", "--help-all"} <= set(output.split())
+    assert max(map(len, output.splitlines())) <= 80
+
+
+def test_the_driver_answers_a_query_alone():
+    assert "/n5/" in skewbench("train", "--workers", "5", "--show-case").stdout
+
+
+def test_every_name_of_the_driver_has_a_kind():
+    keys = {entry.key for entry in list_command.read_entries()}
+    assert keys - {"option"} == {kind.key for kind in list_command.KINDS.values()}
+
+
+@pytest.mark.parametrize("kind", list_command.KINDS)
+def test_a_list_has_every_name_whole_within_80_columns(kind):
+    lines = listed(kind).splitlines()
+    assert max(map(len, lines)) <= 80
+    first_column = {line.split("  ")[0] for line in lines}
+    key = list_command.KINDS[kind].key
+    assert {entry.name for entry in list_command.read_entries() if entry.key == key} <= first_column
+
+
+def test_parameters_follow_their_algorithm_with_default_and_range():
+    text = " ".join(listed("algorithms").split())
+    assert re.search(r" relaysgd local SGD [^=]* missing=initial [^=]*; in initial \| own \| previous \| counts ", text)
+
+
+def test_the_overview_has_bare_names():
+    assert re.search(r"^skews +iid, dirichlet, ", listed(), re.MULTILINE)
+
+
+def test_topology_passes_on_arguments_and_exit_code():
+    assert "# workers 8," in skewbench("topology", "ring", "8").stdout
+    assert "Usage: skewbench topology" in skewbench("topology").stdout
+    assert skewbench("topology", "rng", "8").returncode == 1
