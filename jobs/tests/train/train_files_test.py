@@ -100,7 +100,7 @@ class UserImages(FilesTest):
                 {"train_images": images | np.uint8([0, 0, 255])},
             ),
             ("all training images are blank", {"train_images": 0 * images}),
-            ("is incomplete: run the same prepare command", {"source_keys": [0]}),
+            ("is incomplete: run the same 'skewbench data prepare'", {"source_keys": [0]}),
             ("23 labels for 24 images", {"train_labels": labels[1:]}),
             ("train/labels .* 2 dimensions", {"train_labels": labels[:, None]}),
             ("train/labels .* integer type", {"train_labels": labels.astype(float)}),
