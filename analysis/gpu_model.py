@@ -7,19 +7,22 @@ The predicted time is the largest of four lower bounds, so a kernel can only be 
   issue    the instructions, at one per clock and scheduler
 """
 
+from __future__ import annotations
+
 from dataclasses import dataclass
-from pathlib import Path
 
 from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.paths import ROOT
 
 WARP = 32
 
 
-def load_gpus(path=Path(__file__).with_name("gpus.toml")):
-    return read_toml(path)
+def load_gpus() -> dict[str, dict]:
+    """Returns the limits of each GPU by its name."""
+    return read_toml(ROOT / "analysis/gpus.toml")
 
 
-def round_up(value, unit):
+def round_up(value: int, unit: int) -> int:
     return -(-value // unit) * unit
 
 
@@ -30,8 +33,8 @@ class Occupancy:
     limit: str  # the limiting resource: warps, blocks, registers or shared memory
 
 
-def occupancy(gpu, threads, registers, shared):
-    """Returns the occupancy for `threads` per block, `registers` per thread and `shared` bytes per block (static plus dynamic)."""
+def occupancy(gpu: dict, threads: int, registers: int, shared: int) -> Occupancy:
+    """Returns the occupancy for `threads` per block, `registers` per thread and all `shared` bytes of a block."""
     warps = round_up(threads, WARP) // WARP
     by = {"warps": gpu["max_warps"] // warps, "blocks": gpu["max_blocks"]}
     if registers:
@@ -49,7 +52,14 @@ class Prediction:
     bound: str
 
 
-def predict(gpu, least_bytes, requested_bytes, flops, thread_instructions, uses_tensor_cores):
+def predict(
+    gpu: dict,
+    least_bytes: float,
+    requested_bytes: float,
+    flops: float,
+    thread_instructions: float,
+    uses_tensor_cores: bool,
+) -> Prediction:
     clocks = gpu["multiprocessors"] * gpu["clock_hz"]
     bounds = {
         "memory": least_bytes / gpu["memory_bytes_per_second"],

@@ -1,22 +1,17 @@
-"""The tables and figures of results/summaries/communication.md, from the record that jobs/measure/record_communication.py writes."""
+"""The tables and figures of results/summaries/communication.md. jobs/measure/record_communication.py measures them."""
 
-import argparse
+from __future__ import annotations
+
 import csv
 import math
-from typing import NamedTuple
+import typing
+from pathlib import Path
 
+import click
+
+from skewbench.analysis.comm.comm_figure import label_log_axis
 from skewbench.analysis.comm.comm_results import size_text, time_text
-from skewbench.analysis.figures.figure_style import (
-    QUIET,
-    STYLE,
-    distinct_looks,
-    fixed_ticks,
-    look_of,
-    name_lines,
-    panels,
-    plt,
-    ticker,
-)
+from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt
 from skewbench.analysis.report import layout
 from skewbench.analysis.report.result_table import bytes_text
 from skewbench.paths import ROOT
@@ -29,8 +24,8 @@ METHODS = {"d_psgd": "gossip on a ring", "relaysgd": "RelaySGD on two trees", "a
 LINK = 125e6  # bytes per second between the four hosts
 
 
-class Row(NamedTuple):
-    """One round of comm_bench or one step of train. `payload_bytes` is the mean over workers, and `wire_bytes` the sum over ranks."""
+class Timing(typing.NamedTuple):
+    """One round of comm_bench or one step of train."""
 
     part: str
     operation: str
@@ -39,30 +34,30 @@ class Row(NamedTuple):
     ranks: int
     vector_bytes: int
     seconds: float
-    payload_bytes: int
-    wire_bytes: int
+    payload_bytes: int  # the mean over workers
+    wire_bytes: int  # the sum over ranks
     revision: str
     cpu: str
     cores: int
     mpi: str
 
 
-def read(path=RECORD):
-    """Returns the Rows of a record."""
+def read(path: Path = RECORD) -> list[Timing]:
+    """Returns the rows of a record."""
+    kinds = typing.get_type_hints(Timing)
     with open(path, newline="", encoding="utf-8") as file:
-        lines = list(csv.DictReader(file))
-    return [Row(**{name: kind(line[name]) for name, kind in Row.__annotations__.items()}) for line in lines]
+        return [Timing(*(kind(row[name]) for name, kind in kinds.items())) for row in csv.DictReader(file)]
 
 
-def select(rows, **wanted):
+def select(rows: list[Timing], **wanted: object) -> list[Timing]:
     """Returns the rows that have these values."""
-    return [row for row in rows if wanted.items() <= row._asdict().items()]
+    return [row for row in rows if all(getattr(row, name) == value for name, value in wanted.items())]
 
 
-def break_even(plain, coded):
+def break_even(plain: Timing, coded: Timing) -> float:
     """Returns the bytes per second below which a codec saves time, if each worker has a core and a link of its own.
 
-    Both Rows come from one rank, so their times are computation alone. A codec that costs no time pays at any speed.
+    Both rows come from one rank, so their times are computation alone. A codec that costs no time pays at any speed.
     """
     extra_seconds = (coded.seconds - plain.seconds) / coded.workers
     if extra_seconds <= 0:
@@ -70,22 +65,18 @@ def break_even(plain, coded):
     return (plain.payload_bytes - coded.payload_bytes) / extra_seconds
 
 
-def _source(rows):
-    row = rows[0]
-    return f"medians on {row.cores} cores of an {row.cpu}, with {row.mpi}, at revision {row.revision}"
-
-
-def transports_table(rows):
+def transports_table(rows: list[Timing]) -> layout.Block:
     """Returns the time of a round of gossip for a few sizes, by place and transport."""
     table = []
     for part, place in PLACES.items():
         for size in (4, 2**16, 2**20, 2**22):
             times = {row.transport: time_text(row.seconds) for row in select(rows, part=part, vector_bytes=size)}
             table.append([place, size_text(size), *(times.get(name, "-") for name in TRANSPORTS)])
-    return layout.Block("", ["", "vector", *TRANSPORTS], table, 2, [_source(rows)])
+    source = "medians on {cores} cores of an {cpu}, with {mpi}, at revision {revision}".format(**rows[0]._asdict())
+    return layout.Block("", ["", "vector", *TRANSPORTS], table, 2, [source])
 
 
-def codecs_table(rows):
+def codecs_table(rows: list[Timing]) -> layout.Block:
     """Returns each codec's bytes, its cost, the bandwidth below which it pays, and its time on four hosts."""
     (plain,) = select(rows, part="codecs", operation="gossip")
     table = []
@@ -93,19 +84,12 @@ def codecs_table(rows):
         (on_hosts,) = select(rows, part="codecs_on_four_hosts", operation=row.operation)
         pays = "-" if row == plain else f"{8 * break_even(plain, row) / 1e9:.0f} Gbit/s"
         codec = row.operation.partition(":")[2] or "none"
-        table.append(
-            [
-                codec,
-                bytes_text(row.payload_bytes),
-                time_text(row.seconds / row.workers),
-                pays,
-                time_text(on_hosts.seconds),
-            ]
-        )
+        computes = time_text(row.seconds / row.workers)
+        table.append([codec, bytes_text(row.payload_bytes), computes, pays, time_text(on_hosts.seconds)])
     return layout.Block("", ["codec", "a worker sends", "and computes", "pays below", "a round at 1 Gbit/s"], table, 1)
 
 
-def steps_table(rows):
+def steps_table(rows: list[Timing]) -> layout.Block:
     """Returns the time of a step and the bytes that a worker sends in it, by workers and method."""
     table = []
     for workers in sorted({row.workers for row in select(rows, part="steps")}):
@@ -114,92 +98,73 @@ def steps_table(rows):
     return layout.Block("", ["workers", *METHODS.values()], table, 1)
 
 
-def _label_bytes(axis):
-    axis.set_major_locator(ticker.LogLocator(base=1000))
-    axis.set_minor_locator(ticker.NullLocator())
-    axis.set_major_formatter(ticker.FuncFormatter(lambda size, _: bytes_text(size)))
-
-
-def _label_seconds(axis):
-    axis.set_minor_locator(ticker.NullLocator())
-    axis.set_major_formatter(
-        ticker.FuncFormatter(lambda seconds, _: time_text(seconds).replace(".00", "").replace(".0", ""))
-    )
-
-
-def _transports_figure(rows):
+def _transports_figure(rows: list[Timing]) -> plt.Figure:
     figure, axes, _ = panels(2, "size of a vector", width=2.8, sharey=True)
-    looks = dict(zip(TRANSPORTS, distinct_looks(len(TRANSPORTS))))
-    for axis, (part, place) in zip(axes, PLACES.items()):
-        for transport, look in looks.items():
-            line = select(rows, part=part, transport=transport)
-            if line:
-                axis.plot([row.vector_bytes for row in line], [row.seconds for row in line], label=transport, **look)
-        axis.set(title=place, xscale="log", yscale="log")
-        _label_bytes(axis.xaxis)
+    for panel, (part, place) in zip(axes, PLACES.items()):
+        for transport, look in zip(TRANSPORTS, distinct_looks(len(TRANSPORTS))):
+            series = select(rows, part=part, transport=transport)
+            panel.plot([row.vector_bytes for row in series], [row.seconds for row in series], label=transport, **look)
+        panel.set(title=place, xscale="log", yscale="log")
     on_link = [row for row in select(rows, part="four_hosts", transport="mpi") if row.vector_bytes >= 1000]
-    (link,) = axes[1].plot(
-        [row.vector_bytes for row in on_link],
-        [row.payload_bytes / LINK for row in on_link],
-        color=QUIET,
-        linestyle="--",
-    )
-    _label_seconds(axes[0].yaxis)
+    link_seconds = [row.payload_bytes / LINK for row in on_link]
+    link = axes[1].plot([row.vector_bytes for row in on_link], link_seconds, color=QUIET, linestyle="--")
+    label_log_axis(axes[0].xaxis, "B", base=100)
+    label_log_axis(axes[0].yaxis, "s")
     axes[0].set_ylabel("a round of gossip")
     axes[0].legend(frameon=False)
-    axes[1].legend([link], ["the bytes at the link's rate"], frameon=False)
+    axes[1].legend(link, ["the bytes at the link's rate"], frameon=False)
     return figure
 
 
-def _codecs_figure(rows):
-    figure, (axis,), _ = panels(1, "bandwidth of a worker's link (Gbit/s)", width=4)
-    gigabits = [10 ** (tenths / 10) for tenths in range(-10, 21)]
-    measured, ends = select(rows, part="codecs"), []
+def _codecs_figure(rows: list[Timing]) -> plt.Figure:
+    figure, (panel,), _ = panels(1, "bandwidth of a worker's link", width=4)
+    bit_rates = [10 ** (tenths / 10) for tenths in range(80, 111)]
+    measured = select(rows, part="codecs")
     for row, look in zip(measured, [look_of("all_reduce_sgd"), *distinct_looks(len(measured) - 1)]):
-        seconds = [row.seconds / row.workers + 8 * row.payload_bytes / (1e9 * rate) for rate in gigabits]
-        axis.plot(gigabits, seconds, markevery=10, **look)
-        ends.append((gigabits[-1], seconds[-1], row.operation.partition(":")[2] or "no codec", look))
-    axis.set(xscale="log", yscale="log", ylabel="a round of gossip, predicted")
-    axis.xaxis.set_major_formatter(ticker.FormatStrFormatter("%g"))
-    _label_seconds(axis.yaxis)
-    name_lines(axis, ends)
+        seconds = [row.seconds / row.workers + 8 * row.payload_bytes / rate for rate in bit_rates]
+        panel.plot(bit_rates, seconds, markevery=10, label=row.operation.partition(":")[2] or "no codec", **look)
+    panel.set(xscale="log", yscale="log", ylabel="a round of gossip, predicted")
+    label_log_axis(panel.xaxis, "bit/s")
+    label_log_axis(panel.yaxis, "s")
+    panel.legend(frameon=False, ncol=2)
     return figure
 
 
-def _steps_figure(rows):
+def _steps_figure(rows: list[Timing]) -> plt.Figure:
     figure, (times, wire), _ = panels(2, "workers", width=2.6, gap=0.9)
-    ends = []
     for method, name in METHODS.items():
-        line = select(rows, part="steps", operation=method)
-        workers = [row.workers for row in line]
-        times.plot(workers, [row.seconds for row in line], **look_of(method))
-        wire.plot(workers, [row.wire_bytes for row in line], **look_of(method))
-        ends.append((workers[-1], line[-1].wire_bytes, name, look_of(method)))
+        series = select(rows, part="steps", operation=method)
+        workers = [row.workers for row in series]
+        times.plot(workers, [row.seconds for row in series], **look_of(method))
+        wire.plot(workers, [row.wire_bytes for row in series], label=name, **look_of(method))
     times.set(title="time of a step", xscale="log", yscale="log")
     wire.set(title="bytes between the two ranks", yscale="log")
-    fixed_ticks(times.xaxis, workers)
-    _label_seconds(times.yaxis)
-    wire.yaxis.set_major_formatter(ticker.FuncFormatter(lambda size, _: bytes_text(size)))
-    name_lines(wire, ends)
+    times.set_xticks(workers, labels=workers)
+    times.set_xticks([], minor=True)
+    label_log_axis(times.yaxis, "s")
+    label_log_axis(wire.yaxis, "B")
+    wire.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
     return figure
 
 
-def draw_figures(rows, folder=RESULTS / "summaries"):
+TABLES = {"transports": transports_table, "codecs": codecs_table, "steps": steps_table}
+FIGURES = {"transports": _transports_figure, "codecs": _codecs_figure, "steps": _steps_figure}
+
+
+def draw_figures(rows: list[Timing], folder: Path = RESULTS / "summaries") -> None:
     """Writes the page's three figures."""
     with plt.rc_context(STYLE):
-        for name, draw in (("transports", _transports_figure), ("codecs", _codecs_figure), ("steps", _steps_figure)):
+        for name, draw in FIGURES.items():
             figure = draw(rows)
             figure.savefig(folder / f"communication_{name}.svg", metadata={"Date": None})
             plt.close(figure)
 
 
-TABLES = {"transports": transports_table, "codecs": codecs_table, "steps": steps_table}
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="analysis.communication", description=__doc__)
-    parser.add_argument("table", choices=TABLES)
-    print(layout.as_markdown(TABLES[parser.parse_args().table](read())))
+@click.command()
+@click.argument("table", type=click.Choice(list(TABLES)))
+def main(table: str) -> None:
+    """Print a table of results/summaries/communication.md."""
+    layout.show(TABLES[table](read()), format="markdown")
 
 
 if __name__ == "__main__":

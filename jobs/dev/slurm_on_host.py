@@ -1,11 +1,13 @@
-"""A Slurm cluster on this host, for tests: munged, slurmctld and several slurmd on separate ports, all writing to one folder.
+"""A Slurm cluster on this host, for tests: munged, slurmctld and several slurmd, all writing to one folder.
 
-    with Cluster(folder) as cluster:
+    with LocalSlurm(folder) as cluster:
         subprocess.run(["sbatch", script], env=cluster.environment)
 
-Daemons and jobs run in a PID namespace that ends when the `with` block exits or its process dies. No process is left behind, and no
-outside process can be signalled. proctrack/linuxproc finds the processes to signal for a job by their ancestry.
+Daemons and jobs run in a PID namespace that ends with the `with` block or its process. No process is left behind, and
+no outside process can be signalled. proctrack/linuxproc finds the processes of a job by their ancestry.
 """
+
+from __future__ import annotations
 
 import os
 import re
@@ -13,14 +15,15 @@ import shutil
 import socket
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where the daemons are
 DAEMONS = ("munged", "slurmctld", "slurmd")
 NAMESPACE = ("unshare", "--fork", "--pid", "--mount-proc")
 
-# cred_expire: how long a requeued job waits. OverTimeLimit: minutes that a job may exceed its limit, since the host may be
-# busy. No plugin that needs cgroups, a database or PMIx.
+# cred_expire: how long a requeued job waits. OverTimeLimit: minutes that a job may exceed its limit on a busy host.
+# No plugin needs cgroups, a database or PMIx.
 CONFIGURATION = """\
 ClusterName=skewbench
 SlurmctldHost={host}(127.0.0.1)
@@ -46,17 +49,17 @@ SchedulerParameters=sched_interval=1,sched_min_interval=100000,bf_interval=1,bat
 PartitionName=all Nodes=ALL Default=YES State=UP
 """
 
-# The shell is PID 1 of the namespace. It exits when its input closes, and the kernel then kills all other processes there.
+# The shell is PID 1 of the namespace. It exits when its input closes, and the kernel then kills the others.
 START = """\
-munged --force --key-file=munge.key --socket="$PWD/munge.socket" --pid-file="$PWD/munge.pid" --log-file="$PWD/munge.log" \
---seed-file="$PWD/munge.seed"
+munged --force --key-file=munge.key --socket="$PWD/munge.socket" --pid-file="$PWD/munge.pid" \
+--log-file="$PWD/munge.log" --seed-file="$PWD/munge.seed"
 slurmctld -D &
 for node; do slurmd -D -N "$node" & done
 read -r
 """
 
 
-def missing():
+def missing() -> str:
     """Returns why Slurm cannot run here, or an empty string if it can."""
     if os.geteuid() != 0:
         return "only root can start slurmd"
@@ -66,7 +69,7 @@ def missing():
     return f"no namespace for its processes: {tried.stdout.strip()}" if tried.returncode else ""
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     ports = [one.getsockname()[1] for one in sockets]
     for one in sockets:
@@ -74,12 +77,12 @@ def free_ports(count):
     return ports
 
 
-class Cluster:
+class LocalSlurm:
     """Nodes n1, n2, ... that claim `cpus` processors each, whatever this host has."""
 
-    def __init__(self, folder, nodes=4, cpus=2):
+    def __init__(self, folder: Path, nodes: int = 4, cpus: int = 2):
         self.folder, self.nodes = Path(folder), [f"n{number}" for number in range(1, nodes + 1)]
-        # Open MPI treats the nodes as separate hosts: it would crash in their shared memory, and does not know that they share cores.
+        # Open MPI takes the nodes for hosts. It would crash in their shared memory, and spin on their shared cores.
         self.environment = {
             **os.environ,
             "PATH": PATH,
@@ -131,12 +134,12 @@ class Cluster:
         self.daemons.stdin.close()
         self.daemons.wait()
 
-    def ask(self, *command):
+    def ask(self, *command: str | Path) -> str:
         return subprocess.run(
             command, env=self.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60
         ).stdout
 
-    def wait(self, what, condition, seconds=60):
+    def wait(self, what: str, condition: Callable, seconds: float = 60) -> object:
         """Polls condition() and returns its first true value."""
         deadline = time.monotonic() + seconds
         while not (answer := condition()):

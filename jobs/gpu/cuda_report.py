@@ -1,26 +1,32 @@
-"""Reports resource usage and memory traffic of CUDA kernels without a GPU: python -m skewbench.jobs.gpu.cuda_report [--build build] [--only REGEX]
+"""Reports the resources and memory traffic of CUDA kernels without a GPU: `make cuda-report`.
 
-The first table shows registers, spills, stack, shared memory, occupancy, global access widths and tensor-core instructions, as
-reported by nvcc, ptxas, cuobjdump and nvdisasm. The exit code is 1 if a kernel violates kernels/resources.toml.
-The second table needs BUILD/cuda/counts.json, which make cuda-report writes. It shows the bytes and instructions counted on the
-CPU, the minimum bytes for any kernel version, and a lower bound on the time on an A100 and an H100. That bound is predicted from
-documented peaks (gpus.toml), not measured.
+The first table shows registers, spills, stack, shared memory, occupancy, access widths and tensor-core instructions,
+as NVIDIA's tools report them. The exit code is 1 if a kernel violates kernels/resources.toml.
+
+The second table needs BUILD/cuda/counts.json, which make writes. It shows the bytes and instructions counted on the
+CPU, the minimum bytes for any version of a kernel, and a lower bound on the time on an A100 and an H100.
+That bound is predicted from documented peaks (gpus.toml), not measured.
 """
 
-import argparse
+from __future__ import annotations
+
 import json
 import re
 import shutil
 import sys
+from collections.abc import Iterator, Sequence
 from dataclasses import fields, is_dataclass
 from pathlib import Path
 
+import click
+
+from skewbench import Error
 from skewbench.analysis import gpu_model
-from skewbench.jobs.gpu import cuda_resources, cuda_tools
-from skewbench.paths import ROOT
+from skewbench.jobs.gpu import cuda_resources
+from skewbench.paths import BUILD, ROOT
 
 
-def launches_of(counts):
+def launches_of(counts: list[dict]) -> dict[str, list[dict]]:
     """Returns {mangled kernel: its launches} over all counted cases."""
     launches = {}
     for case in counts:
@@ -29,8 +35,8 @@ def launches_of(counts):
     return launches
 
 
-def occupancy_of(kernel, gpus, launches):
-    """Returns (threads, dynamic shared bytes, Occupancy) from the counted launches or else __launch_bounds__, or None if unknown."""
+def occupancy_of(kernel: cuda_resources.Kernel, gpus: dict, launches: dict) -> tuple | None:
+    """Returns (threads, dynamic shared bytes, Occupancy) from the counted launches or __launch_bounds__, or None."""
     if kernel.architecture == cuda_resources.PTX:
         return None
     gpu = next(gpu for gpu in gpus.values() if gpu["architecture"] == kernel.architecture)
@@ -42,24 +48,8 @@ def occupancy_of(kernel, gpus, launches):
     return threads, dynamic, gpu_model.occupancy(gpu, threads, kernel.usage.registers, kernel.usage.shared + dynamic)
 
 
-def resource_rows(kernels, gpus, launches):
-    yield (
-        "kernel",
-        "arch",
-        "regs",
-        "spill",
-        "stack",
-        "smem",
-        "threads",
-        "occup.",
-        "by",
-        "slots",
-        "instr.",
-        "loads",
-        "stores",
-        "tensor",
-        "",
-    )
+def resource_rows(kernels: list[cuda_resources.Kernel], gpus: dict, launches: dict) -> Iterator[Sequence]:
+    yield [*"kernel arch regs spill stack smem threads occup. by slots instr. loads stores tensor".split(), ""]
     yield ("", "", "", "[B]", "[B]", "[B]", "", "[%]", "", "/step", "", "[n x B]", "[n x B]", "", "")
     for kernel in sorted(kernels, key=lambda kernel: (kernel.folder, kernel.name, kernel.architecture)):
         usage, found = kernel.usage, occupancy_of(kernel, gpus, launches)
@@ -89,7 +79,7 @@ def resource_rows(kernels, gpus, launches):
         )
 
 
-def traffic_rows(counts, gpus, tensor_kernels):
+def traffic_rows(counts: list[dict], gpus: dict, tensor_kernels: set[str]) -> Iterator[Sequence]:
     names = list(gpus)
     yield ("case", "minimum", "requested", "ratio", "instr.", *(part for name in names for part in (name, "bound by")))
     yield ("", "[B]", "[B]", "", "/thread", *(part for _ in names for part in ("[us]", "")))
@@ -106,7 +96,7 @@ def traffic_rows(counts, gpus, tensor_kernels):
         yield (case["case"], least, requested, f"{requested / least:.2f}", f"{instructions / threads:.0f}", *cells)
 
 
-def print_table(rows):
+def print_table(rows: Iterator[Sequence]) -> None:
     rows = [tuple(map(str, row)) for row in rows]
     widths = [max(len(row[i]) for row in rows) for i in range(len(rows[0]))]
     for row in rows:
@@ -117,7 +107,7 @@ def print_table(rows):
         print("  ".join(cells).rstrip())
 
 
-def plain(value):
+def plain(value: object) -> object:
     """Converts a value to JSON types. dataclasses.asdict would corrupt a Counter by counting its items."""
     if is_dataclass(value):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
@@ -128,56 +118,47 @@ def plain(value):
     return value
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(
-        description="Reports resource usage and memory traffic of CUDA kernels without a GPU."
-    )
-    parser.add_argument("--build", default="build", help="the build folder [build]")
-    parser.add_argument("--only", default="", metavar="REGEX", help="only kernels whose name matches")
-    parser.add_argument("--json", metavar="FILE", help="also write both tables to FILE")
-    options = parser.parse_args(arguments)
+@click.command()
+@click.option("--only", default="", metavar="REGEX", help="Only kernels whose name matches.")
+@click.option("--json", "json_path", type=Path, metavar="FILE", help="Also write both tables to FILE.")
+def main(only: str, json_path: Path | None) -> None:
+    """Report the resources and memory traffic of CUDA kernels without a GPU."""
     if not shutil.which("nvcc"):
-        print("cuda_report: nvcc was not found, so there are no CUDA kernels to report on", file=sys.stderr)
-        return 1
-    build = Path(options.build).resolve()
+        sys.exit("cuda_report: nvcc was not found, so there are no CUDA kernels to report on")
     try:
-        kernels = cuda_resources.read_build(ROOT, build)
-    except cuda_tools.ToolError as error:
-        print(f"cuda_report: {error}", file=sys.stderr)
-        return 1
+        kernels = cuda_resources.read_build(ROOT, BUILD)
+    except Error as error:
+        sys.exit(f"cuda_report: {error}")
     expected, problems = cuda_resources.load_expectations(ROOT)
     problems += cuda_resources.check_all(kernels, expected)
-    counts_file = build / "cuda" / "counts.json"
+    counts_file = BUILD / "cuda/counts.json"
     counts = json.loads(counts_file.read_text()) if counts_file.exists() else []
-    shown = [kernel for kernel in kernels if re.search(options.only, kernel.name)]
+    shown = [kernel for kernel in kernels if re.search(only, kernel.name)]
     gpus = gpu_model.load_gpus()
-    print(
-        "# Resources. loads, stores: global accesses in loops, number x bytes. Occupancy: documented limits of A100 and H100."
-    )
+    print("# Resources. loads, stores: global accesses in loops, number x bytes.")
+    print("# Occupancy: documented limits of A100 and H100.")
     print_table(resource_rows(shown, gpus, launches_of(counts)))
     if counts:
         tensor_kernels = {kernel.mangled for kernel in kernels if kernel.code.tensor}
-        cases = [case for case in counts if re.search(options.only, case["case"])]
-        print(
-            "\n# Traffic counted on the CPU. Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU."
-        )
-        print(
-            "# minimum: bytes that any version must move. requested: bytes that threads load and store. Caches serve the difference."
-        )
+        cases = [case for case in counts if re.search(only, case["case"])]
+        print("\n# Traffic counted on the CPU.")
+        print("# Times are lower bounds PREDICTED from documented peaks, not yet run on a GPU.")
+        print("# minimum: bytes that any version must move. requested: bytes that threads load and store.")
+        print("# Caches serve the difference.")
         print_table(traffic_rows(cases, gpus, tensor_kernels))
         counted = {launch["kernel"] for case in counts for launch in case["launches"]}
         if uncounted := sorted({kernel.name for kernel in shown if kernel.mangled not in counted}):
             print(f"# Not launched by any case above: {', '.join(uncounted)}")
-    if options.json:
-        Path(options.json).write_text(
+    if json_path:
+        json_path.write_text(
             json.dumps({"schema": 1, "kernels": [plain(kernel) for kernel in kernels], "counts": counts}, indent=1)
         )
     print()
     for problem in problems:
         print(f"NOT AS EXPECTED  {problem}")
     print(f"{len(kernels)} kernels and architectures, {len(problems)} not as expected")
-    return 1 if problems else 0
+    sys.exit(1 if problems else 0)
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    main()

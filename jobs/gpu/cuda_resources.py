@@ -1,28 +1,30 @@
 """Reads the resource usage of every CUDA kernel in a build and checks it.
 
-nvcc leaves the PTX, cubins and ptxas report of kernels/OP/FILE.cu in BUILD/cuda/kernels/OP/FILE. No kernel may spill or use local
-memory. Further requirements are in kernels/resources.toml. Its headings are glob patterns for kernel names, and all matches apply.
+nvcc leaves the PTX, cubins and ptxas report of kernels/OP/FILE.cu in BUILD/cuda/kernels/OP/FILE.
+No kernel may spill or use local memory. Further requirements are in kernels/resources.toml.
+Its headings are glob patterns for kernel names, and all matches apply.
 
     ["add_*<4>"]
     loads = 16         # width in bytes of every global load in loops, or in the whole kernel if no loop has one
     stores = 16
-    load_share = 0.8   # require that width for only this fraction of the bytes; explain the rest in a comment (also store_share)
+    load_share = 0.8   # only this share of the bytes needs that width; explain the rest (also store_share)
     unrolled = true    # the main work is in no loop, so count the accesses of the whole kernel
     tensor = "HMMA"    # this instruction must appear in a loop
     registers = 128    # maximum per thread
     slots = 700        # maximum instructions that a warp issues in one step of a matrix product (sass.step_slots)
 """
 
+from __future__ import annotations
+
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from pathlib import Path
 
+from skewbench import Error
+from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.jobs.gpu import cuda_tools, ptx_text, sass
-
-try:
-    import tomllib
-except ImportError:  # before Python 3.11
-    import tomli as tomllib
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
 KEYS = {
@@ -51,28 +53,28 @@ class Kernel:
     problems: list = field(default_factory=list)
 
     @property
-    def loop_loads(self):
+    def loop_loads(self) -> Counter:
         return self.code.loop_loads or self.code.loads
 
     @property
-    def loop_stores(self):
+    def loop_stores(self) -> Counter:
         return self.code.loop_stores or self.code.stores
 
 
-def sources(root, build):
+def sources(root: Path, build: Path) -> list[tuple[Path, Path]]:
     """Returns (.cu file, folder of nvcc's intermediates) pairs. The test kernels in kernels/cuda_on_cpu are exempt."""
     found = sorted(path for path in (root / "kernels").rglob("*.cu") if "cuda_on_cpu" not in path.parts)
     return [(path.relative_to(root), build / "cuda" / path.relative_to(root).with_suffix("")) for path in found]
 
 
-def read_file(source, kept, expected=None):
+def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Kernel]:
     """Returns the kernels of one .cu file for every architecture. See read_build() for `expected`."""
     stem = kept.name
     ptxas_txt, ptx = kept / "ptxas.txt", kept / f"{stem}.ptx"
     cubins = {architecture: kept / f"{stem}.{architecture}.cubin" for architecture in cuda_tools.ARCHITECTURES}
     for file in (ptxas_txt, ptx, *cubins.values()):
         if not file.exists():
-            raise cuda_tools.ToolError(f"{source} was not built or failed to compile: {file} is missing")
+            raise Error(f"{source} was not built or failed to compile: {file} is missing")
     ptxas, text = cuda_tools.parse_ptxas(ptxas_txt.read_text()), ptx.read_text()
     limits, functions = cuda_tools.block_limits(text), ptx_text.parse(text)
     names = cuda_tools.demangle(functions)
@@ -101,9 +103,7 @@ def read_file(source, kept, expected=None):
                 or mangled not in names
                 or (mangled, architecture) not in ptxas
             ):
-                raise cuda_tools.ToolError(
-                    f"{source}: {mangled} has registers, but no code or no report for {architecture}"
-                )
+                raise Error(f"{source}: {mangled} has registers, but no code or no report for {architecture}")
             reported = ptxas[mangled, architecture]
             usage.spill_stores, usage.spill_loads, usage.barriers = (
                 reported.spill_stores,
@@ -128,9 +128,12 @@ def read_file(source, kept, expected=None):
     return kernels
 
 
-def read_build(root, build, expected=None):
-    """Returns every kernel of the build. Disassembly takes half a second per file. If `expected` is given, it is skipped unless a
-    requirement concerns the machine code or a kernel has a stack, without which it cannot use local memory."""
+def read_build(root: Path, build: Path, expected: dict | None = None) -> list[Kernel]:
+    """Returns every kernel of the build.
+
+    Disassembly takes half a second per file. If `expected` is given, it is skipped unless a requirement concerns the
+    machine code or a kernel has a stack, without which it cannot use local memory.
+    """
     with ThreadPoolExecutor(max_workers=2) as pool:
         return [
             kernel
@@ -139,20 +142,20 @@ def read_build(root, build, expected=None):
         ]
 
 
-def table_of(expected, name):
+def table_of(expected: dict, name: str) -> dict:
     """Returns a kernel's requirements by merging all matching tables. Later tables take precedence."""
     return {
         key: value for pattern, table in expected.items() if fnmatchcase(name, pattern) for key, value in table.items()
     }
 
 
-def load_expectations(root):
+def load_expectations(root: Path) -> tuple[dict, list[str]]:
     """Returns {pattern: table} and a list of errors in the file."""
     path = root / "kernels/resources.toml"
     try:
-        expected = tomllib.loads(path.read_text(encoding="utf-8"))
-    except tomllib.TOMLDecodeError as error:
-        return {}, [f"{path}: {error}"]
+        expected = read_toml(path)
+    except Error as error:
+        return {}, [str(error)]
     return expected, [
         f"{path}: {pattern} has the invalid entry {key} = {value!r}"
         for pattern, table in expected.items()
@@ -161,7 +164,7 @@ def load_expectations(root):
     ]
 
 
-def check(kernel, table):
+def check(kernel: Kernel, table: dict) -> list[str]:
     """Returns a message for each requirement that `kernel` violates."""
     usage, code, problems = kernel.usage, kernel.code, list(kernel.problems)
     if usage.spill_stores or usage.spill_loads:
@@ -180,8 +183,8 @@ def check(kernel, table):
             problems.append(f"has no global {what} at all")
         elif share < wanted:
             problems.append(
-                f"moves {100 * share:.0f} % of the bytes of its global {what}s with {width}-byte accesses or wider, not "
-                f"{100 * wanted:.0f} %: " + histogram(counter)
+                f"moves {100 * share:.0f} % of the bytes of its global {what}s with {width}-byte accesses or wider, "
+                f"not {100 * wanted:.0f} %: " + histogram(counter)
             )
     tensor = table.get("tensor")
     if tensor and not (code.loop_tensor and all(opcode.startswith(tensor) for opcode in code.tensor)):
@@ -197,7 +200,7 @@ def check(kernel, table):
     return problems
 
 
-def check_all(kernels, expected):
+def check_all(kernels: list[Kernel], expected: dict) -> list[str]:
     """Returns messages for all violations and sets each kernel's `problems`."""
     for kernel in kernels:
         kernel.problems = check(kernel, table_of(expected, kernel.name))
@@ -213,6 +216,6 @@ def check_all(kernels, expected):
     ]
 
 
-def histogram(counter):
+def histogram(counter: Counter) -> str:
     """{16: 8, 4: 2} -> '8x16 2x4'"""
     return " ".join(f"{number}x{width}" for width, number in sorted(counter.items(), reverse=True)) or "-"

@@ -1,26 +1,27 @@
 """Finds NVIDIA's binary tools, parses their output and that of ptxas, and shortens kernel names.
 
-Most toolkits include cuobjdump and nvdisasm. Otherwise `make setup` installs the PyPI wheels pinned in jobs/setup/cuda_tools.txt
-into the build's Python environment. The wheels put the tools in a package folder, not on PATH.
+Most toolkits include cuobjdump and nvdisasm. Otherwise `make setup` installs the wheels of jobs/setup/cuda_tools.txt.
+These put the tools in a package folder, not on PATH.
 """
+
+from __future__ import annotations
 
 import math
 import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+
+from skewbench import Error
 
 ARCHITECTURES = ("sm_80", "sm_90")
 
 
-class ToolError(Exception):
-    """An error whose message is shown to the user."""
-
-
-def find_tool(name, path=sys.path):
-    """Looks for a tool next to nvcc, on PATH and in this Python's packages. Raises ToolError if it is missing."""
+def find_tool(name: str, path: list = sys.path) -> Path:
+    """Looks for a tool next to nvcc, on PATH and in this Python's packages. Raises Error if it is missing."""
     nvcc = shutil.which("nvcc")
     beside = [Path(nvcc).parent / name] if nvcc else []
     on_path = [Path(found)] if (found := shutil.which(name)) else []
@@ -28,19 +29,17 @@ def find_tool(name, path=sys.path):
     for tool in beside + on_path + packaged:
         if tool.is_file():
             return tool
-    raise ToolError(
-        f"{name} was not found next to nvcc, on PATH or in the Python packages of {sys.executable}: make setup installs it"
-    )
+    raise Error(f"{name} was not found next to nvcc, on PATH or in Python's packages; run `make setup`")
 
 
-def run(*command):
-    result = subprocess.run([str(part) for part in command], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+def run(*command: str | Path) -> str:
+    result = subprocess.run([str(part) for part in command], capture_output=True, text=True)
     if result.returncode:
-        raise ToolError(f"{' '.join(map(str, command))} failed: {result.stderr.strip() or result.stdout.strip()}")
+        raise Error(f"{' '.join(map(str, command))} failed: {result.stderr.strip() or result.stdout.strip()}")
     return result.stdout
 
 
-def disassemble(cubin):
+def disassemble(cubin: Path) -> str:
     """Returns nvdisasm's output, cached next to the cubin because a call takes half a second."""
     kept = cubin.with_suffix(".sass")
     if not kept.exists() or kept.stat().st_mtime < cubin.stat().st_mtime:
@@ -51,7 +50,7 @@ def disassemble(cubin):
 
 @dataclass
 class Usage:
-    """Resource usage of one kernel on one architecture. Sizes are bytes per thread, except shared memory, which is per block."""
+    """What a kernel uses on one architecture. Sizes are bytes per thread, and for shared memory per block."""
 
     registers: int = 0
     stack: int = 0
@@ -62,7 +61,7 @@ class Usage:
     barriers: int = 0
 
 
-def parse_usage(text):
+def parse_usage(text: str) -> dict[str, Usage]:
     """Parses the output of `cuobjdump -res-usage` into {mangled kernel: Usage}."""
     usages, name = {}, None
     for line in text.splitlines():
@@ -74,7 +73,7 @@ def parse_usage(text):
     return usages
 
 
-def parse_ptxas(text):
+def parse_ptxas(text: str) -> dict[tuple[str, str], Usage]:
     """Parses the output of `ptxas -v` into {(mangled kernel, architecture): Usage}."""
     usages, key = {}, None
     for line in text.splitlines():
@@ -93,7 +92,7 @@ def parse_ptxas(text):
     return usages
 
 
-def short_name(demangled):
+def short_name(demangled: str) -> str:
     """'void a::(anonymous namespace)::f_kernel<(int)64, true>(float*)' -> 'f_kernel<64, true>'."""
     text, depth, end = demangled.replace("(anonymous namespace)::", ""), 0, None
     text = re.sub(r"\((?:bool|int|unsigned int|long|unsigned long|[\w:]+)\)(?=-?[\w:]+[,>])", "", text)
@@ -110,7 +109,7 @@ def short_name(demangled):
     return re.sub(r"(\d)[uUlL]+(?=[,>])", r"\1", text[start:])
 
 
-def demangle(names):
+def demangle(names: Iterable[str]) -> dict[str, str]:
     """Returns {mangled: short name}. Short names keep their template arguments, which distinguish instantiations."""
     names = sorted(set(names))
     lines = subprocess.run(
@@ -119,7 +118,7 @@ def demangle(names):
     return {mangled: short_name(line) for mangled, line in zip(names, lines)}
 
 
-def block_limits(ptx):
+def block_limits(ptx: str) -> dict[str, int]:
     """Returns {mangled kernel: maximum threads per block} for kernels with __launch_bounds__ (.maxntid)."""
     limits = {}
     for found in re.finditer(r"\.entry\s+(\S+?)\(([^{]*)\{", ptx):

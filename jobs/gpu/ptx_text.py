@@ -1,5 +1,7 @@
 """Parses PTX into sass.Function objects, so that sass.summarise() works on both PTX and machine code."""
 
+from __future__ import annotations
+
 import re
 
 from skewbench.jobs.gpu import sass
@@ -9,14 +11,14 @@ _LABEL = re.compile(r"^\s*(\$[\w$]+):")
 _CODE = re.compile(r"^\s*(?:@(!?%\w+)\s+)?([a-z][\w.:]*)\s*([^;]*);")
 
 
-def width(opcode):
+def width(opcode: str) -> int:
     """Returns the access size of ld or st in bytes: ld.global.v4.f32 -> 16."""
     found = re.search(r"(?:\.v(\d))?\.(?:b|u|s|f)(8|16|32|64)$", opcode)
     return int(found[1] or 1) * int(found[2]) // 8 if found else 4
 
 
-def instruction(opcode, predicate, operands):
-    """Converts an instruction. Those that sass.summarise() counts get their SASS name, and the others keep their PTX name."""
+def instruction(opcode: str, predicate: str, operands: str) -> sass.Instruction:
+    """Converts an instruction. Those that sass.summarise() counts get their SASS name."""
     parts = opcode.split(".")
     if parts[0] in ("ld", "st") and "global" in parts:
         name = ("LDG" if parts[0] == "ld" else "STG") + _width_suffix(width(opcode))
@@ -39,7 +41,7 @@ def _width_suffix(width_in_bytes):
     return {16: ".128", 8: ".64", 4: "", 2: ".U16", 1: ".U8"}[width_in_bytes]
 
 
-def parse(text):
+def parse(text: str) -> dict[str, sass.Function]:
     """Returns {mangled kernel: sass.Function}."""
     functions, current, is_body = {}, None, False
     for line in text.splitlines():

@@ -1,8 +1,11 @@
 """Summarises a kernel's machine code: instructions by kind and width, and which of them are in loops.
 
-Parses the output of `nvdisasm -c`, which has one ".text.<kernel>" section per kernel. Loops are natural loops: a back edge to a
-dominating block, with the blocks in between. This excludes out-of-line code that jumps back, and padding that jumps to itself.
+Parses the output of `nvdisasm -c`, which has one ".text.<kernel>" section per kernel.
+Loops are natural loops: a back edge to a dominating block, with the blocks in between.
+This excludes out-of-line code that jumps back, and padding that jumps to itself.
 """
+
+from __future__ import annotations
 
 import re
 from collections import Counter
@@ -26,11 +29,11 @@ class Instruction:
     barrier: str = ""  # the register that pairs a BSSY with its BSYNC
 
     @property
-    def name(self):
+    def name(self) -> str:
         return self.opcode.split(".")[0]
 
     @property
-    def width(self):
+    def width(self) -> int:
         """Bytes that one thread moves."""
         for part in self.opcode.split(".")[1:]:
             if part in ("128", "64"):
@@ -46,7 +49,7 @@ class Function:
     labels: dict = field(default_factory=dict)  # label -> index of the next instruction
 
 
-def parse(text):
+def parse(text: str) -> dict[str, Function]:
     """Parses nvdisasm's output into {mangled kernel: Function}."""
     functions, current = {}, None
     for line in text.splitlines():
@@ -68,7 +71,7 @@ def parse(text):
     return functions
 
 
-def successors(function):
+def successors(function: Function) -> tuple[list[set[int]], set[int]]:
     """Returns the successors of each instruction, and the entry points (0 and all call targets)."""
     code, entries, opened = function.instructions, {0}, {}
     after = []
@@ -93,7 +96,7 @@ def successors(function):
     return after, entries
 
 
-def blocks_of(after, entries):
+def blocks_of(after: list[set[int]], entries: set[int]) -> tuple[list[int], list[set[int]], set[int]]:
     """Returns the basic blocks as (first instructions, edges between blocks, entry blocks)."""
     leaders = set(entries)
     for i, targets in enumerate(after):
@@ -108,7 +111,7 @@ def blocks_of(after, entries):
     return firsts, edges, {number[entry] for entry in entries}
 
 
-def dominators(edges, entries):
+def dominators(edges: list[set[int]], entries: set[int]) -> tuple[list[set[int] | None], list[list[int]]]:
     """Returns the dominators (None if unreachable) and the predecessors of each block."""
     before = [[] for _ in edges]
     for block, targets in enumerate(edges):
@@ -127,7 +130,7 @@ def dominators(edges, entries):
     return found, before
 
 
-def loops_of(function):
+def loops_of(function: Function) -> dict[int, set[int]]:
     """Returns {index of a loop's first instruction: indices of all its instructions}."""
     if not function.instructions:
         return {}
@@ -151,11 +154,12 @@ def loops_of(function):
     return loops
 
 
-def step_slots(function, loops):
-    """Returns the instructions that a warp issues in one step of a matrix product with aligned operands, or 0 for other kernels.
+def step_slots(function: Function, loops: dict[int, set[int]]) -> int:
+    """Returns the instructions that a warp issues in one step of a matrix product with aligned operands, or else 0.
 
-    The main loop is the one with asynchronous copies and multiplications, which must be unrolled. A step is the shortest way around it
-    that passes all of its 16-byte copies and multiplications. Predicated instructions take a slot whether or not they execute.
+    The main loop is the one with asynchronous copies and multiplications, which must be unrolled.
+    A step is the shortest way around it that passes all of its 16-byte copies and multiplications.
+    Predicated instructions take a slot whether or not they execute.
     """
     code = function.instructions
     copies = {i for i, instruction in enumerate(code) if instruction.name == "LDGSTS" and instruction.width == 16}
@@ -187,9 +191,7 @@ def _is_padding(function, index):
 @dataclass
 class Summary:
     instructions: int = 0
-    loads: Counter = field(
-        default_factory=Counter
-    )  # width -> number of global loads, including copies to shared memory (LDGSTS)
+    loads: Counter = field(default_factory=Counter)  # by width, including copies to shared memory (LDGSTS)
     stores: Counter = field(default_factory=Counter)
     loop_loads: Counter = field(default_factory=Counter)  # the same, in loops only
     loop_stores: Counter = field(default_factory=Counter)
@@ -200,7 +202,7 @@ class Summary:
     slots: int = 0  # see step_slots()
 
 
-def summarise(function):
+def summarise(function: Function) -> Summary:
     loops = loops_of(function)
     summary, inside = Summary(slots=step_slots(function, loops)), set().union(*loops.values())
     for i, instruction in enumerate(function.instructions):
@@ -225,7 +227,7 @@ def summarise(function):
     return summary
 
 
-def wide_share(counter, width):
+def wide_share(counter: Counter, width: int) -> float:
     """Returns the fraction of bytes moved by accesses of at least `width` bytes, or 1 if there are no accesses."""
     total = sum(w * number for w, number in counter.items())
     return sum(w * number for w, number in counter.items() if w >= width) / total if total else 1.0

@@ -1,13 +1,14 @@
 """Makes several hosts on this machine and runs an MPI program on them. Needs root, iproute2 and Open MPI.
 
-    python3 -m skewbench.jobs.measure.hosts --hosts 4 --rate 1gbit -- build/bin/comm_bench
+    build/venv/bin/python -m skewbench.jobs.measure.hosts --hosts 4 --rate 1gbit -- build/bin/comm_bench
 
-A host has its own name, network and /dev/shm. It shares the files and the cores of the machine. A switch connects the hosts.
-Their namespaces have no names and nothing is added to the machine's network, so any number of these clusters can run side by side.
+A host has its own name, network and /dev/shm, and shares the machine's files and cores. A switch connects the hosts.
+Their namespaces have no names, and nothing is added to the machine's network, so several clusters can run side by side.
 The kernel removes a namespace with its last process, and no process outlives this one, even if it is killed.
 """
 
-import argparse
+from __future__ import annotations
+
 import contextlib
 import os
 import shlex
@@ -18,6 +19,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+import click
+
 from skewbench import Error
 from skewbench.jobs.run import launch
 
@@ -25,11 +28,14 @@ PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where ip and tc are
 MAX_HOSTS = 254
 SUBNET = "10.0.0"
 QUEUE = "burst 16kb latency 400ms"  # a message that fits into the burst is not slowed down
-LARGEST_PACKET = 15000  # bytes; the queue would cut a packet above its burst into frames, which takes more processor time than all else
+# The queue would cut a packet above its burst into frames, which takes more processor time than all else.
+LARGEST_PACKET = 15000  # bytes
+PACKAGES = {"unshare": "util-linux", "nsenter": "util-linux", "ip": "iproute2", "tc": "iproute2"}  # by tool
 
-# enter HOST COMMAND...: runs a command on a host, in the current folder. The file HOST holds the id of a process there.
+# enter HOST COMMAND...: runs a command on a host, in the current folder. The file HOST names a process there.
 ENTER = """#!/bin/sh
-read -r process <"${0%/*}/$1" && shift && exec nsenter --target "$process" --net --uts --mount --root env --chdir="$PWD" "$@"
+read -r process <"${0%/*}/$1" && shift &&
+  exec nsenter --target "$process" --net --uts --mount --root env --chdir="$PWD" "$@"
 """
 # remote_shell HOST WORDS...: what mpirun expects of ssh.
 REMOTE_SHELL = """#!/bin/sh
@@ -37,7 +43,7 @@ host=$1 && shift && exec "${0%/*}/enter" "$host" sh -c "$*"
 """
 
 
-def missing(program):
+def missing(program: str | Path) -> str:
     """Returns why `program` cannot run on several hosts here, or an empty string if it can."""
     try:
         with Hosts(1, rate="1gbit") as hosts:
@@ -47,7 +53,7 @@ def missing(program):
     return ""
 
 
-def networks():
+def networks() -> dict[int, str]:
     """Returns {pid: its network namespace} for all live processes."""
     found = {}
     for process in launch.processes():
@@ -59,11 +65,11 @@ def networks():
 class Hosts:
     """A context in which the hosts host1, host2, ... exist. Leaving it kills whatever still runs on them.
 
-    `rate` limits each direction of each host's link, in the units of tc: 500kbit, 1gbit. None leaves the links unlimited.
+    `rate` limits each direction of each host's link, in the units of tc: 500kbit, 1gbit.
     Entering raises Error if the hosts cannot be made.
     """
 
-    def __init__(self, count, rate=None):
+    def __init__(self, count: int, rate: str | None = None):
         if not 1 <= count <= MAX_HOSTS:
             raise Error(f"there can be 1 to {MAX_HOSTS} hosts, not {count}")
         self.addresses = {f"host{number}": f"{SUBNET}.{number}" for number in range(1, count + 1)}
@@ -71,15 +77,10 @@ class Hosts:
         self._first_rate = rate
         self._keepers = {}  # {name: the process that keeps its namespaces alive}
 
-    def __enter__(self):
+    def __enter__(self) -> Hosts:
         if os.geteuid() != 0:
             raise Error("only root can make network namespaces")
-        for tool, package in (
-            ("unshare", "util-linux"),
-            ("nsenter", "util-linux"),
-            ("ip", "iproute2"),
-            ("tc", "iproute2"),
-        ):
+        for tool, package in PACKAGES.items():
             if not shutil.which(tool, path=PATH):
                 raise Error(f"there is no {tool}: apt-get install {package}")
         self._folder = Path(tempfile.mkdtemp(dir=launch.process_folder("/tmp")))
@@ -102,8 +103,8 @@ class Hosts:
             keeper.communicate()
         shutil.rmtree(self._folder)
 
-    def launcher(self, program, ranks_per_host=1, eager_limit=None):
-        """Returns a launch.Launcher that runs on host1 and fills the hosts in order. Raises Error unless `program` uses Open MPI.
+    def launcher(self, program: str | Path, ranks_per_host: int = 1, eager_limit: int | None = None) -> launch.Launcher:
+        """Returns a launcher on host1 that fills the hosts in order. Raises Error unless `program` uses Open MPI.
 
         Messages of up to `eager_limit` bytes cross TCP without a handshake. None keeps Open MPI's limit.
         """
@@ -127,24 +128,24 @@ class Hosts:
         mpirun = [*local.command, "--host", slots, "--map-by", "slot", "--bind-to", "none"]
         return launch.Launcher(self.command("host1", "env", *variables, *mpirun), local.kind)
 
-    def command(self, name, *words):
+    def command(self, name: str, *words: str) -> list[str]:
         """Returns the command line that runs `words` on a host."""
         return [str(self._folder / "enter"), name, *words]
 
-    def processes(self, name):
+    def processes(self, name: str) -> list[int]:
         """Returns the ids of the processes on a host."""
         network_of = networks()
         own = network_of.get(self._keepers[name].pid)
         return [process for process, network in network_of.items() if network == own]
 
-    def limit(self, rate):
+    def limit(self, rate: str) -> None:
         """Sets the rate of all links, also during a run."""
         bucket = f"root tbf rate {shlex.quote(rate)} {QUEUE}"
         for name in self.names:
             self._run(name, f"tc qdisc replace dev eth0 {bucket}")
             self._run("switch", f"tc qdisc replace dev {name} {bucket}")
 
-    def cut_off(self, name):
+    def cut_off(self, name: str) -> None:
         """Takes a host off the switch. Its processes go on, and nobody is told: packets just vanish."""
         self._run("switch", f"ip link set {name} nomaster")
 
@@ -156,7 +157,7 @@ class Hosts:
         (self._folder / "hosts").write_text("127.0.0.1 localhost\n" + "".join(lines))
 
     def _add_namespaces(self, name):
-        """Starts a process in new namespaces. It exits when its input closes, which happens at the latest when this process dies."""
+        """Starts a process in new namespaces. It exits when its input closes, at the latest when this process dies."""
         keeper = subprocess.Popen(
             ["unshare", "--net", "--uts", "--mount", "sh", "-c", "echo ready; read -r _"],
             text=True,
@@ -198,28 +199,22 @@ class Hosts:
                 raise Error(f"`{line}` failed on {name}: {reason}")
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(
-        prog="hosts.py", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("--hosts", type=int, required=True, metavar="N")
-    parser.add_argument("--ranks-per-host", type=int, default=1, metavar="N", help="default: 1")
-    parser.add_argument("--rate", help="of each link in each direction, as 500kbit or 1gbit; default: no limit")
-    parser.add_argument(
-        "--eager-limit", type=int, metavar="BYTES", help="the longest message that TCP carries without a handshake"
-    )
-    parser.add_argument("program", nargs="+", help="an MPI program and its options, after --")
-    options = parser.parse_args(arguments)
-    if options.ranks_per_host < 1:
-        parser.error(f"--ranks-per-host must be positive, not {options.ranks_per_host}")
+@click.command()
+@click.option("--hosts", "count", type=int, required=True, metavar="N")
+@click.option("--ranks-per-host", type=click.IntRange(min=1), default=1, metavar="N", help="[1]")
+@click.option("--rate", help="Of each link in each direction, as 500kbit or 1gbit. [no limit]")
+@click.option("--eager-limit", type=int, metavar="BYTES", help="The longest message without a handshake.")
+@click.argument("program", nargs=-1, required=True)
+def main(count: int, ranks_per_host: int, rate: str | None, eager_limit: int | None, program: tuple[str, ...]) -> None:
+    """Run an MPI program, named after --, on several hosts that are made on this machine."""
     launch.catch_signals()  # exits through run(), which ends the ranks
     try:
-        with Hosts(options.hosts, options.rate) as hosts:
-            launcher = hosts.launcher(options.program[0], options.ranks_per_host, options.eager_limit)
-            return launch.run(launcher.start(options.program, options.hosts * options.ranks_per_host))
+        with Hosts(count, rate) as hosts:
+            launcher = hosts.launcher(program[0], ranks_per_host, eager_limit)
+            sys.exit(launch.run(launcher.start(program, count * ranks_per_host)))
     except Error as error:
-        sys.exit(f"hosts.py: {error}")
+        sys.exit(f"hosts: {error}")
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    main()

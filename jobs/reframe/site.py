@@ -14,7 +14,7 @@ site_configuration = {
                     "access": ["--partition=cpu", "--account=my_project"],
                     "environs": ["skewbench"],
                     "processor": {"num_cpus": 64, "num_cpus_per_core": 2},  # per node; the checks run one rank per core
-                    # References: (value, lower tolerance, upper tolerance). Tolerances are fractions; None means no limit.
+                    # References: (value, lower tolerance, upper tolerance), as fractions or None for no limit.
                     "extras": {
                         "comm_bench": {"latency": (0.5, None, 0.2), "bandwidth": (8.0, -0.1, None)},
                         "bench_train": {"resnet20/group": (740, -0.05, None)},
@@ -46,7 +46,6 @@ site_configuration = {
             ],
         },
     ],
-    "environments": [
-        {"name": "skewbench", "modules": []}
-    ],  # the modules used for the build; the system's `modules_system` loads them
+    # The modules used for the build. The system's `modules_system` loads them.
+    "environments": [{"name": "skewbench", "modules": []}],
 }

@@ -9,7 +9,6 @@ import atexit
 import contextlib
 import fcntl
 import functools
-import math
 import os
 import re
 import shlex
@@ -27,6 +26,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from skewbench import Error
+from skewbench.jobs.run.processors import cores, cpu_quota, default_ranks, gpus, output_of, owns_cpuset  # noqa: F401
 
 OPENMPI, MPICH = "Open MPI", "MPICH"
 
@@ -40,96 +40,6 @@ _LAUNCHERS = {
 }
 
 
-def cores() -> int:
-    """Counts the physical cores that this process may use, given its affinity, CPU quota and Slurm allocation.
-
-    bench/harness/environment.cc counts the same way for results; launch_test.py compares the two.
-    """
-    per_node = re.findall(r"(?:^|,)(\d+)", os.environ.get("SLURM_JOB_CPUS_PER_NODE", ""))  # "72(x2),36"
-    allocated = max(map(int, per_node), default=math.inf)
-    return max(1, int(min(_physical_cores(os.sched_getaffinity(0)), cpu_quota(), allocated)))
-
-
-_COUNT_GPUS = """import ctypes
-driver, count = ctypes.CDLL("libcuda.so.1"), ctypes.c_int()
-driver.cuInit(0) or driver.cuDeviceGetCount(ctypes.byref(count))
-print("GPUs:", count.value)"""
-
-
-def gpus() -> int:
-    """Counts the GPUs that a rank will see. Asks the driver, which unlike nvidia-smi applies CUDA_VISIBLE_DEVICES.
-
-    A subprocess does this, because CUDA would keep its threads and device files for the life of this one.
-    """
-    found = re.search(r"^GPUs: (\d+)$", _output(sys.executable, "-IS", "-c", _COUNT_GPUS), re.M)
-    return int(found[1]) if found else 0
-
-
-def default_ranks(on_device: bool, threads: int = 1) -> int:
-    """One rank per GPU, or on the host per `threads` cores. At least one, which then reports a missing GPU."""
-    return max(1, gpus() if on_device else cores() // threads)
-
-
-def _physical_cores(cpus: set[int]) -> int:
-    """Counts the cores behind these hardware threads. HWLOC_SYNTHETIC replaces the machine, as it does for MPI."""
-    synthetic = os.environ.get("HWLOC_SYNTHETIC", "")  # "pack:1 core:4 pu:2"
-    levels = [int(count) for count in re.findall(r":([1-9]\d*)", synthetic)]
-    if levels:
-        return len({cpu // levels[-1] for cpu in cpus if cpu < math.prod(levels)})
-    siblings = [Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list") for cpu in cpus]
-    try:
-        return len({path.read_text() for path in siblings})
-    except OSError:
-        return len(cpus)
-
-
-def cpu_quota(groups: str = "/proc/self/cgroup", mounted: str = "/sys/fs/cgroup") -> float:
-    """Returns the CPU quota of this process's strictest control group (v1 or v2), or infinity."""
-    if not os.path.exists(groups):
-        return math.inf
-    quota = math.inf
-    for line in os.fsdecode(Path(groups).read_bytes()).splitlines():
-        _, controllers, place = line.split(":", 2)
-        if controllers and "cpu" not in controllers.split(","):
-            continue
-        group = Path(mounted) / controllers / place.lstrip("/")
-        # In a container, `place` may be a path of the host that is only partly mounted.
-        quota = min(quota, *map(_group_quota, [group, *group.parents]))
-    return quota
-
-
-def _group_quota(group: Path) -> float:
-    for names in (["cpu.max"], ["cpu.cfs_quota_us", "cpu.cfs_period_us"]):
-        with contextlib.suppress(OSError, ValueError):  # no such file, or "max"
-            quota, period = " ".join((group / name).read_text() for name in names).split()
-            if int(quota) > 0:
-                return int(quota) / int(period)
-    return math.inf
-
-
-def _owns_cpuset() -> bool:
-    """Checks that this process may use its whole cpuset. Open MPI binds within that, ignoring taskset and quotas."""
-    if "HWLOC_SYNTHETIC" in os.environ or "HWLOC_XMLFILE" in os.environ:
-        return False
-    own = os.sched_getaffinity(0)
-    try:
-        os.sched_setaffinity(0, range(os.sysconf("SC_NPROCESSORS_CONF")))  # the kernel cuts this down to the cpuset
-        cpuset = os.sched_getaffinity(0)
-        os.sched_setaffinity(0, own)
-    except OSError:  # a sandbox that forbids binding
-        return False
-    return own == cpuset and cores() == _physical_cores(own)
-
-
-@functools.cache
-def _output(*command: str) -> str:
-    try:
-        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=20)
-    except (OSError, subprocess.TimeoutExpired):
-        return ""
-    return os.fsdecode(done.stdout)
-
-
 def _kind(patterns: dict[str, str], text: str) -> str | None:
     for kind, pattern in patterns.items():
         if re.search(pattern, text):
@@ -139,7 +49,7 @@ def _kind(patterns: dict[str, str], text: str) -> str | None:
 
 def mpi_library(program: str | Path) -> str | None:
     """Returns OPENMPI or MPICH for the library that `program` links, or None for a script or a static binary."""
-    return _kind(_LIBRARIES, _output("ldd", str(program)))
+    return _kind(_LIBRARIES, output_of("ldd", str(program)))
 
 
 def _site_forbids_oversubscription() -> bool:
@@ -176,7 +86,7 @@ class Launcher:
         if "oversubscribe" not in in_command and not _site_forbids_oversubscription():
             options.append("--oversubscribe")  # ignore slots: a Slurm task with many cores counts as one
         if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
-            binds = bind and fits and _owns_cpuset()
+            binds = bind and fits and owns_cpuset()
             if binds and threads > 1:
                 options += ["--map-by", f"slot:PE={threads}"]
             options += ["--bind-to", "core" if binds else "none"]
@@ -188,7 +98,7 @@ class Launcher:
 def _candidates(program: str | Path) -> list[str]:
     """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
     names = _LAUNCHERS[mpi_library(program)]
-    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", _output("ldd", str(program)))
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", output_of("ldd", str(program)))
     prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
     candidates = []
     for prefix in prefixes:
@@ -209,7 +119,7 @@ def find_launcher(program: str | Path) -> Launcher:
     for command in commands:
         if not command or not shutil.which(command[0]):
             continue
-        kind = _kind(_BANNERS, _output(command[0], "--version"))
+        kind = _kind(_BANNERS, output_of(command[0], "--version"))
         if not library or not kind or kind == library:
             return Launcher(command, kind or library)
         if wanted:

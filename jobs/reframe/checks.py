@@ -1,42 +1,48 @@
-"""ReFrame checks that monitor a machine with the suite's benchmarks. See README.md for usage and site.py for a configuration.
+"""ReFrame checks that monitor a machine with the suite's benchmarks. README.md is the guide.
 
-The benchmarks verify their own results. On a wrong result they print no timing and exit non-zero, which fails the sanity check.
+The benchmarks verify their own results. On a wrong one they print no timing and fail, and so does the sanity check.
 """
+
+from __future__ import annotations
 
 import json
 import os
 import re
 import shlex
+import sys
 from pathlib import Path
 
 import reframe as rfm
 import reframe.utility.sanity as sn
 from reframe.core.backends import getlauncher
+from reframe.core.builtins import run_after, run_before, sanity_function, variable
 from reframe.core.exceptions import PerformanceError
-from reframe.utility import import_module_from_file
 
-from skewbench.paths import ROOT
+# ReFrame's interpreter need not have the package. It is in bench/python of a clone, or else around this file.
+TOP = Path(__file__).resolve().parents[2]
+sys.path.append(str(TOP.parent if (TOP / "paths.py").exists() else TOP / "bench/python"))
 
-launch = import_module_from_file(str(ROOT / "jobs/run/launch.py"))
+from skewbench.jobs.run import launch  # noqa: E402
+from skewbench.paths import BUILD, ROOT  # noqa: E402
 
 
 class Benchmark(rfm.RunOnlyRegressionTest):
     """Runs the program that has the name of the check."""
 
-    build = variable(str, value=str(ROOT / "build"))
+    build = variable(str, value=str(BUILD))
     valid_systems = ["*"]
     valid_prog_environs = ["*"]
     time_limit = "10m"
     postrun_cmds = ["echo exit code $?"]
 
     @run_after("setup")
-    def choose_program(self):
+    def choose_program(self) -> None:
         self.program = f"{self.build}/bin/{self.name}"
         self.executable = shlex.quote(self.program)
 
     @run_before("run")
-    def choose_launcher(self):
-        """Without a scheduler, launches ranks the same way as jobs/train."""
+    def choose_launcher(self) -> None:
+        """Without a scheduler, launches ranks the same way as `skewbench train`."""
         if self.is_local():
             self.job.launcher = getlauncher("local")()
             self.executable = shlex.join(launch.find_launcher(self.program).start([self.program], self.num_tasks))
@@ -45,12 +51,12 @@ class Benchmark(rfm.RunOnlyRegressionTest):
             )
 
     @sanity_function
-    def is_correct(self):
+    def is_correct(self) -> object:
         wrong = sn.extractall("^(?:INCORRECT|DIVERGED|MISTRUSTED|FAILED) .*", self.stdout)
         return sn.all([sn.assert_eq(wrong, []), sn.assert_found("^exit code 0$", self.stdout)])
 
     @run_before("performance")
-    def set_performance_variables(self):
+    def set_performance_variables(self) -> None:
         """Registers the {name: (value, unit)} of figures() together with the site's references."""
         figures, references = self.figures(), self.current_partition.extras.get(self.name, {})
         if unknown := references.keys() - figures.keys():
@@ -63,13 +69,11 @@ class Benchmark(rfm.RunOnlyRegressionTest):
         for name, (value, unit) in figures.items():
             self.perf_variables[name] = sn.make_performance_function(sn.defer(float(f"{value:.4g}")), unit)
 
-    def rows(self):
+    def rows(self) -> list[dict]:
         """Returns the machine description, followed by the measurements that --out=rows wrote."""
         facts, *rows = map(json.loads, Path(self.stagedir, "rows.jsonl").read_text().splitlines())
-        return [
-            facts,
-            *(row for row in rows if row["verdict"] in ("PASSED", "NOISY")),
-        ]  # others were skipped, or the check has failed
+        measured = [row for row in rows if row["verdict"] in ("PASSED", "NOISY")]  # the others have no times
+        return [facts, *measured]
 
 
 class WholeNodes(Benchmark):
@@ -79,7 +83,7 @@ class WholeNodes(Benchmark):
     exclusive_access = True
 
     @run_after("setup")
-    def take_all_cores(self):
+    def take_all_cores(self) -> None:
         if not self.is_local():
             self.skip_if_no_procinfo()
         self.num_tasks_per_node = launch.cores() if self.is_local() else self.current_partition.processor.num_cores
@@ -92,7 +96,7 @@ class comm_bench(WholeNodes):
     descr = "the links between the first and the last rank, and averaging with neighbours, a worker on each core"
 
     @run_before("run")
-    def choose_rows(self):
+    def choose_rows(self) -> None:
         self.executable_opts = [
             "--topologies=ring,exponential",
             "--operations=gossip,all_reduce",
@@ -101,7 +105,7 @@ class comm_bench(WholeNodes):
             "--out=rows",
         ]
 
-    def figures(self):
+    def figures(self) -> dict[str, tuple[float, str]]:
         facts, *rows = self.rows()
         links = {"latency": (1e6 * facts["latency_s"], "us"), "bandwidth": (1e-9 * facts["bandwidth_limit"], "GB/s")}
         return links | {f"{row['topology']}/{row['operation']}": (1e-9 * row["bandwidth"], "GB/s") for row in rows}
@@ -112,12 +116,11 @@ class bench_train(WholeNodes):
     descr = "whole training steps, 8 workers on each core"
     executable_opts = ["--training", "--model=resnet20", "--repetitions=5"]
 
-    def figures(self):
+    def figures(self) -> dict[str, tuple[float, str]]:
         printed = Path(self.stagedir, self.job.stdout).read_text()
         rows = re.findall(r"^PASSED +(\w+/\w+) \S+ +\d+ +(\d+) ", printed, re.MULTILINE)
-        return {
-            network: (int(speed), "samples/s") for network, speed in rows
-        }  # the row with 8 workers per core overrides that with 1
+        # The row with 8 workers per core overrides that with 1.
+        return {network: (int(speed), "samples/s") for network, speed in rows}
 
 
 @rfm.simple_test
@@ -135,7 +138,6 @@ class bench_kernels(Benchmark):
         "--out=rows",
     ]
 
-    def figures(self):
-        return {
-            row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]
-        }  # ReFrame reserves the colon
+    def figures(self) -> dict[str, tuple[float, str]]:
+        # ReFrame reserves the colon.
+        return {row["case"].replace(":", ""): (row["gbps"], "GB/s") for row in self.rows()[1:]}
