@@ -257,9 +257,8 @@ def _split_file(options: dict) -> Path:
         dataset, workers, seed = options["dataset"], int(options["workers"]), int(options["seed"])
         path = paths.WORK / f"results/splits/{dataset}/n{workers}/{name}-seed{seed}.h5"
         if not path.exists():
-            labels = published_splits.read_labels(dataset, options.get("data"))
-            published_splits.write(path, name, dataset, labels, workers, seed)
-    except (ValueError, OSError) as error:
+            published_splits.write(path, name, dataset, workers, seed, options.get("data"))
+    except (Error, ValueError, OSError) as error:
         raise Error(f"split:{name} cannot be made: {error}") from None
     return path
 

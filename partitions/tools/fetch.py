@@ -1,190 +1,199 @@
-"""Downloads a public dataset, verifies its checksums and puts it where the programs look for it (make data)."""
+"""Downloads a public dataset, verifies its checksums and puts it where the programs look for it."""
 
-import argparse
-import collections
+from __future__ import annotations
+
+import gzip
 import hashlib
 import http.client
+import io
 import os
 import pickle
-import shutil
-import signal
-import sys
 import tarfile
 import tempfile
 import urllib.request
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 
-AUTHORS = "https://www.cs.toronto.edu/~kriz"
+import rich.progress
 
-# `archives`: MD5 of the binary and of the Python version, as published at AUTHORS/cifar.html.
-# `batches`: SHA-1 of NAME.bin, as MXNet's Gluon lists it, and MD5 of the pickled NAME, as torchvision lists it.
-DataSet = collections.namedtuple("DataSet", "folder archives label_keys batches")
-SETS = {
-    "cifar10": DataSet(
-        "cifar-10",
-        ("c32a1d4ab5d03f1284b67883e8d87530", "c58f30108f718f92721af3b95e74349a"),
-        ["labels"],
-        {
-            "data_batch_1": ("aadd24acce27caa71bf4b10992e9e7b2d74c2540", "c99cafc152244af753f735de768cd75f"),
-            "data_batch_2": ("c0ba65cce70568cd57b4e03e9ac8d2a5367c1795", "d4bba439e000b95fd0a9bffe97cbabec"),
-            "data_batch_3": ("1dd00a74ab1d17a6e7d73e185b69dbf31242f295", "54ebc095f3ab1f0389bbae665268c751"),
-            "data_batch_4": ("aab85764eb3584312d3c7f65fd2fd016e36a258e", "634d18415352ddfa80567beed471001a"),
-            "data_batch_5": ("26e2849e66a845b7f1e4614ae70f4889ae604628", "482c414d41f54cd18b22e5b47cb7c3cb"),
-            "test_batch": ("67eb016db431130d61cd03c7ad570b013799c88c", "40351d587109b95175f43aff81a1287e"),
+from skewbench import Error
+
+CIFAR_AUTHORS = "https://www.cs.toronto.edu/~kriz"
+ALGORITHMS = {32: "md5", 40: "sha1", 64: "sha256"}  # by the length of a checksum
+
+
+@dataclass
+class Dataset:
+    """A public dataset and its checksums."""
+
+    folder: str  # below the folder of all datasets
+    mirror: str
+    archive: str  # below the mirror
+    archive_checksums: tuple[str, ...]  # of the download, and of CIFAR's Python version
+    files: dict[str, str]  # {name: checksum}
+    pickled: dict[str, str] = field(default_factory=dict)  # {name without .bin: checksum} of CIFAR's Python version
+    label_keys: tuple[str, ...] = ()  # in a pickled batch
+
+    def installed_name(self, path: Path) -> str | None:
+        """Returns the one of `files` that a plain, gzipped or pickled file holds, if any."""
+        name = f"{path.name}.bin" if path.name in self.pickled else path.name.removesuffix(".gz")
+        return name if name in self.files else None
+
+
+# CIFAR: the authors publish the checksums of the archives, MXNet's Gluon those of the binary batches, and torchvision
+# those of the pickled ones. Fashion-MNIST: the Debian package of jobs/setup/sources.txt, and its unzipped files.
+DATASETS = {
+    "fashion_mnist": Dataset(
+        folder="fashion-mnist",
+        mirror="https://deb.debian.org/debian",
+        archive="pool/main/d/dataset-fashion-mnist/dataset-fashion-mnist_0.0~git20200523.55506a9-1_all.deb",
+        archive_checksums=("39e172fe32dd318ebb3e512220c3beea2fa47d7e20bab348fb4e0922d6beefc0",),
+        files={
+            "train-images-idx3-ubyte": "b9bd999c0106c9b8b4b0cefce58c9a6060f27095",
+            "train-labels-idx1-ubyte": "4bccf37222e01638381eaa326bf730337a597267",
+            "t10k-images-idx3-ubyte": "880056926db704f9f713097915f99da346f5b1d1",
+            "t10k-labels-idx1-ubyte": "958122e8b4b97fd4e71eca2d08ef754ed77c3ad9",
         },
     ),
-    "cifar100": DataSet(
-        "cifar-100",
-        ("03b5dce01913d631647c71ecec9e9cb8", "eb9058c3a382ffc7106e4002c42a8d85"),
-        ["coarse_labels", "fine_labels"],
-        {
-            "train": ("e207cd2e05b73b1393c74c7f5e7bea451d63e08e", "16019d7e3df5f24257cddd939b257f8d"),
-            "test": ("8fb6623e830365ff53cf14adec797474f5478006", "f0ef6b0ae62326f3e7ffdfab6717acfc"),
+    "cifar10": Dataset(
+        folder="cifar-10",
+        mirror=CIFAR_AUTHORS,
+        archive="cifar-10-binary.tar.gz",
+        archive_checksums=("c32a1d4ab5d03f1284b67883e8d87530", "c58f30108f718f92721af3b95e74349a"),
+        files={
+            "data_batch_1.bin": "aadd24acce27caa71bf4b10992e9e7b2d74c2540",
+            "data_batch_2.bin": "c0ba65cce70568cd57b4e03e9ac8d2a5367c1795",
+            "data_batch_3.bin": "1dd00a74ab1d17a6e7d73e185b69dbf31242f295",
+            "data_batch_4.bin": "aab85764eb3584312d3c7f65fd2fd016e36a258e",
+            "data_batch_5.bin": "26e2849e66a845b7f1e4614ae70f4889ae604628",
+            "test_batch.bin": "67eb016db431130d61cd03c7ad570b013799c88c",
         },
+        pickled={
+            "data_batch_1": "c99cafc152244af753f735de768cd75f",
+            "data_batch_2": "d4bba439e000b95fd0a9bffe97cbabec",
+            "data_batch_3": "54ebc095f3ab1f0389bbae665268c751",
+            "data_batch_4": "634d18415352ddfa80567beed471001a",
+            "data_batch_5": "482c414d41f54cd18b22e5b47cb7c3cb",
+            "test_batch": "40351d587109b95175f43aff81a1287e",
+        },
+        label_keys=("labels",),
+    ),
+    "cifar100": Dataset(
+        folder="cifar-100",
+        mirror=CIFAR_AUTHORS,
+        archive="cifar-100-binary.tar.gz",
+        archive_checksums=("03b5dce01913d631647c71ecec9e9cb8", "eb9058c3a382ffc7106e4002c42a8d85"),
+        files={
+            "train.bin": "e207cd2e05b73b1393c74c7f5e7bea451d63e08e",
+            "test.bin": "8fb6623e830365ff53cf14adec797474f5478006",
+        },
+        pickled={"train": "16019d7e3df5f24257cddd939b257f8d", "test": "f0ef6b0ae62326f3e7ffdfab6717acfc"},
+        label_keys=("coarse_labels", "fine_labels"),
     ),
 }
 
 
-class FetchError(Exception):
-    """An error whose message is shown to the user."""
-
-
-def user_folder():
-    """Returns the per-user entry of dataset_places() in data_folder.h."""
+def user_folder() -> Path:
+    """Returns the user's own folder of datasets, as dataset_places() of data_folder.h does."""
     base = Path(os.environ.get("XDG_DATA_HOME", ""))
-    return (base if base.is_absolute() else Path.home() / ".local/share") / "skewbench/datasets"
+    if not base.is_absolute():
+        base = Path.home() / ".local/share"
+    return base / "skewbench/datasets"
 
 
-def verify(name, blocks, algorithm, *published):
-    """Raises FetchError unless the concatenated `blocks` have one of the published checksums."""
-    checksum = hashlib.new(algorithm, usedforsecurity=False)
-    for block in blocks:
-        checksum.update(block)
-    if checksum.hexdigest() not in published:
-        raise FetchError(
-            f"{name} has the {algorithm.upper()} checksum {checksum.hexdigest()}, not the published {' or '.join(published)}"
-        )
+def is_installed(dataset: Dataset, target: Path) -> bool:
+    """Returns whether the folder `target` holds the dataset. Raises Error if it holds anything else."""
+    if not target.exists() or not any(target.iterdir()):
+        return False
+    try:
+        for path, content in _folder_files(dataset, target):
+            if path.name in dataset.pickled:
+                raise Error(f"{path} is the Python version, which --from converts")
+            _verified_content(dataset, path, content)
+    except (Error, OSError) as error:
+        raise Error(f"{target} cannot be used ({error}): move it away and try again") from None
+    return True
 
 
-def download(url, file):
-    """Copies `url` to an open file."""
+def install(dataset: Dataset, target: Path, source: Path | None = None, mirror: str | None = None) -> None:
+    """Creates the folder `target` atomically, from a local archive or folder, or else from a download."""
+    target.parent.mkdir(parents=True, exist_ok=True)
+    if source is None:
+        url = f"{(mirror or dataset.mirror).rstrip('/')}/{dataset.archive}"
+        files = _archive_files(dataset, url, _download(url))
+    elif source.is_dir():
+        files = _folder_files(dataset, source)
+    else:
+        files = _archive_files(dataset, source, source.read_bytes())
+    with tempfile.TemporaryDirectory(prefix=".partial-", dir=target.parent) as private:
+        staged = Path(private) / target.name  # gets the user's usual permissions
+        staged.mkdir()
+        for path, content in files:
+            (staged / dataset.installed_name(path)).write_bytes(_verified_content(dataset, path, content))
+        staged.rename(target)
+
+
+def _download(url: str) -> bytes:
     print(f"downloading {url}", flush=True)
+    content = bytearray()
     try:
         with urllib.request.urlopen(url, timeout=60) as response:
-            shutil.copyfileobj(response, file)
-            if file.tell() < (length := int(response.headers.get("Content-Length", 0))):
-                raise OSError(f"the connection closed after {file.tell()} of {length} bytes")
+            length = int(response.headers.get("Content-Length", 0))
+            with rich.progress.wrap_file(response, length, description="") as reader:
+                for block in iter(lambda: reader.read(1 << 16), b""):
+                    content += block
+        if len(content) < length:
+            raise OSError(f"the connection closed after {len(content)} of {length} bytes")
     except (OSError, ValueError, http.client.HTTPException) as error:
-        raise FetchError(
-            f"the download of {url} failed: {getattr(error, 'reason', error)}; retry, or pass a copy as FROM=FILE"
-        ) from None
-    file.seek(0)
+        reason = getattr(error, "reason", error)
+        raise Error(f"the download of {url} failed: {reason}; try again, or pass a copy with --from") from None
+    return content
 
 
-def archive_batches(dataset, name, file):
-    """Verifies an open archive and yields (path, content) of its batches."""
-    verify(name, iter(lambda: file.read(1 << 20), b""), "md5", *dataset.archives)
-    file.seek(0)
-    with tarfile.open(fileobj=file) as archive:
+def _archive_files(dataset: Dataset, name: Path | str, content: bytes) -> Iterator[tuple[Path, bytes]]:
+    _verify(name, content, *dataset.archive_checksums)
+    stream = io.BytesIO(content)
+    if content.startswith(b"!<arch>"):  # a Debian package ends with the tar file, whose header has 60 bytes
+        stream.seek(content.index(b"data.tar.xz") + 60)
+    with tarfile.open(fileobj=stream, mode="r|*") as archive:
         for member in archive:
-            if member.isfile() and Path(member.name).name.removesuffix(".bin") in dataset.batches:
+            if member.isfile() and dataset.installed_name(Path(member.name)):
                 yield Path(member.name), archive.extractfile(member).read()
 
 
-def batches(dataset, source, mirror=None, scratch=None):
-    """Yields (path, content) of each batch in a folder, in an archive or, without a `source`, in a download into `scratch`."""
-    if source is None:
-        url = f"{mirror.rstrip('/')}/{dataset.folder}-binary.tar.gz"
-        with tempfile.TemporaryFile(dir=scratch) as file:
-            download(url, file)
-            yield from archive_batches(dataset, url, file)
-    elif source.is_dir():
-        for name in dataset.batches:
-            patterns = (
-                f"{below}{name}{suffix}" for suffix in (".bin", "") for below in ("", "[cC]*/", "[cC]*/cifar*/")
-            )
-            if not (
-                path := next(
-                    (path for pattern in patterns for path in sorted(source.glob(pattern)) if path.is_file()), None
-                )
-            ):
-                raise FetchError(
-                    f"{source} has neither {name}.bin nor {name}; FROM= takes an archive or the folder unpacked from it"
-                )
-            yield path, path.read_bytes()
-    else:
-        with source.open("rb") as file:
-            yield from archive_batches(dataset, source, file)
+def _folder_files(dataset: Dataset, folder: Path) -> Iterator[tuple[Path, bytes]]:
+    """Looks in the folder itself, and in the subfolders that archives and torchvision create."""
+    candidates = []
+    for pattern in ("*", "[cCfF]*/*", "[cC]*/cifar*/*", "raw/*", "[fF]*/raw/*"):
+        candidates += sorted(path for path in folder.glob(pattern) if path.is_file())
+    candidates.sort(key=lambda path: path.name in dataset.pickled)  # the binary version first
+    for name in dataset.files:
+        found = [path for path in candidates if dataset.installed_name(path) == name]
+        if not found:
+            raise Error(f"{folder} has no {name}; --from takes an archive or the folder unpacked from it")
+        yield found[0], found[0].read_bytes()
 
 
-def binary_records(dataset, path, content):
-    """Verifies a batch and returns it in the binary format. Unpickling can run code, so the checksum comes first."""
-    binary, pickled = dataset.batches[path.stem]
-    if path.suffix:
-        verify(path, [content], "sha1", binary)
-        return content
-    verify(path, [content], "md5", pickled)
-    batch = pickle.loads(content, encoding="latin1")
-    return b"".join(
-        bytes(labels) + image.tobytes()
-        for image, *labels in zip(batch["data"], *(batch[key] for key in dataset.label_keys))
-    )
-
-
-def fetch(name, source, mirror, into):
-    """Installs a dataset atomically and prints its location."""
-    if name not in SETS:
-        raise FetchError(
-            f"DATASET must be {' or '.join(SETS)}"
-            + f", not '{name}'; see partitions/datasets.md for others" * bool(name)
-        )
-    dataset = SETS[name]
-    target = Path(into or user_folder()) / dataset.folder
-    if is_present := target.exists() and any(target.iterdir()):
+def _verified_content(dataset: Dataset, path: Path, content: bytes) -> bytes:
+    """Returns a file in the format that the programs read. Unpickling can run code, so the checksum comes first."""
+    if path.name in dataset.pickled:
+        _verify(path, content, dataset.pickled[path.name])
+        batch = pickle.loads(content, encoding="latin1")
+        labels = zip(*(batch[key] for key in dataset.label_keys))
+        return b"".join(bytes(label) + image.tobytes() for label, image in zip(labels, batch["data"]))
+    if path.suffix == ".gz":
         try:
-            for path, content in batches(dataset, target):
-                binary_records(dataset, path, content)
-                if not path.suffix:
-                    raise FetchError(f"{path} is the Python version, which FROM= converts")
-        except (FetchError, OSError) as error:
-            raise FetchError(f"{target} cannot be used ({error}): move it away and try again") from None
-    else:
-        target.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix=".partial-", dir=target.parent) as private:
-            staged = Path(private) / dataset.folder  # gets the user's usual permissions
-            staged.mkdir()
-            for path, content in batches(dataset, source, mirror, private):
-                (staged / f"{path.stem}.bin").write_bytes(binary_records(dataset, path, content))
-            staged.rename(target)
-    options = f"--dataset {name}" + (f" --data {into}" if into else "")
-    print(f"{name} is {'already ' * is_present}in {target}, with its checksums verified; {options} finds it there")
+            content = gzip.decompress(content)
+        except (OSError, EOFError, zlib.error) as error:
+            raise Error(f"{path} is damaged: {error}") from None
+    _verify(path, content, dataset.files[dataset.installed_name(path)])
+    return content
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("dataset", help=" or ".join(SETS))
-    parser.add_argument(
-        "--from", dest="source", help="local archive or unpacked folder to install (binary or Python version)"
-    )
-    parser.add_argument("--mirror", help=f"URL of the folder with the archives [{AUTHORS}]")
-    parser.add_argument("--into", help=f"folder to install datasets in [{user_folder()}]".replace("%", "%%"))
-    options = parser.parse_args(arguments)
-    try:
-        fetch(
-            options.dataset,
-            Path(os.path.expanduser(options.source)) if options.source else None,
-            options.mirror or AUTHORS,
-            options.into,
-        )
-    except FetchError as error:
-        sys.exit(f"data: {error}")
-    except OSError as error:
-        sys.exit(f"data: {error.filename or user_folder()}: {error.strerror or error}")
-    except KeyboardInterrupt:
-        sys.exit(130)
-
-
-if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    sys.stdout.reconfigure(errors="backslashreplace")
-    main(sys.argv[1:])
+def _verify(name: Path | str, content: bytes, *expected: str) -> None:
+    algorithm = ALGORITHMS[len(expected[0])]
+    checksum = hashlib.new(algorithm, content, usedforsecurity=False).hexdigest()
+    if checksum not in expected:
+        raise Error(f"{name} has the {algorithm.upper()} checksum {checksum}, not {' or '.join(expected)}")

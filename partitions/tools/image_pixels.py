@@ -1,62 +1,70 @@
 """Decodes image files and ImageNet-32 archives to uint8 RGB pixels."""
 
+from __future__ import annotations
+
 import contextlib
 import zipfile
 import zlib
+from pathlib import Path
 
 import numpy as np
 from PIL import ExifTags, Image
+
+from skewbench import Error
 
 SUFFIXES = {".jpg", ".jpeg", ".jpe", ".jfif", ".png", ".bmp", ".gif", ".ppm", ".pgm", ".tif", ".tiff", ".webp"}
 FORMATS = ("JPEG", "PNG", "BMP", "GIF", "PPM", "TIFF", "WEBP")
 ARCHIVE_CLASSES = 1000
 # By EXIF orientation. ImageOps.exif_transpose also rewrites the metadata, which fails for malformed tags.
-UPRIGHT = dict(
-    enumerate(
-        ("FLIP_LEFT_RIGHT", "ROTATE_180", "FLIP_TOP_BOTTOM", "TRANSPOSE", "ROTATE_270", "TRANSVERSE", "ROTATE_90"), 2
-    )
-)
+UPRIGHT = {
+    2: Image.Transpose.FLIP_LEFT_RIGHT,
+    3: Image.Transpose.ROTATE_180,
+    4: Image.Transpose.FLIP_TOP_BOTTOM,
+    5: Image.Transpose.TRANSPOSE,
+    6: Image.Transpose.ROTATE_270,
+    7: Image.Transpose.TRANSVERSE,
+    8: Image.Transpose.ROTATE_90,
+}
 Image.MAX_IMAGE_PIXELS = 1 << 27  # Pillow rejects images of over twice this size
 
 
-class DataError(Exception):
-    """An error whose message is shown to the user."""
-
-
-def read_image(path):
-    """Returns the upright RGB image and a list of the changes made to it. The content decides the format, not the name."""
-    changes = []
+def read_image(path: Path) -> tuple[Image.Image, list[str]]:
+    """Returns the upright RGB image and the changes made to it. The content decides the format, not the name."""
     try:
         with Image.open(path, formats=FORMATS) as image:
-            image.load()
-            turn = None
-            with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
-                turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation))
-            if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
-                changes.append("read without their transparency")
-            if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
-                raise ValueError("signed, 32-bit and floating-point pixels have no standard range")
-            if image.mode.startswith("I"):  # convert() would clip; for 16-bit colour, Pillow itself keeps the high byte
-                image = Image.fromarray((np.asarray(image) >> 8).astype(np.uint8))
-                changes.append("scaled from 16-bit grey to 8 bits")
-                if 0 < image.getextrema()[1] < 16:
-                    changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
-            image = image.convert("RGB")
+            return _upright_rgb(image)
     except Image.UnidentifiedImageError:
-        raise DataError(f"{path} is damaged or in none of the formats {', '.join(FORMATS)}") from None
+        raise Error(f"{path} is damaged or in none of the formats {', '.join(FORMATS)}") from None
     except MemoryError:
         raise
     except Exception as error:  # Pillow's decoders raise many types
-        raise DataError(f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from None
-    return (
-        (image.transpose(Image.Transpose[turn]), [*changes, "turned upright by their EXIF orientation"])
-        if turn
-        else (image, changes)
-    )
+        raise Error(f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from None
 
 
-def fit(image, resize, side):
-    """Scales the shorter side to `resize` pixels with the bilinear filter and returns the central `side` x `side` pixels."""
+def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
+    image.load()
+    changes = []
+    turn = None
+    with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
+        turn = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation))
+    if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
+        changes.append("read without their transparency")
+    if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
+        raise ValueError("signed, 32-bit and floating-point pixels have no standard range")
+    if image.mode.startswith("I"):  # convert() would clip; for 16-bit colour, Pillow itself keeps the high byte
+        image = Image.fromarray((np.asarray(image) >> 8).astype(np.uint8))
+        changes.append("scaled from 16-bit grey to 8 bits")
+        if 0 < image.getextrema()[1] < 16:
+            changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
+    image = image.convert("RGB")
+    if turn is not None:
+        image = image.transpose(turn)
+        changes.append("turned upright by their EXIF orientation")
+    return image, changes
+
+
+def fit(image: Image.Image, resize: int, side: int) -> Image.Image:
+    """Scales the shorter side to `resize` pixels, bilinearly, and returns the central `side` x `side` pixels."""
     width, height = (length * resize // min(image.size) for length in image.size)
     left, top = (width - side) // 2, (height - side) // 2
     box = (left, top, left + side, top + side)
@@ -67,37 +75,39 @@ def fit(image, resize, side):
 
 
 @contextlib.contextmanager
-def _member(path, name):
+def _member(path: Path, name: str):
     try:
         with zipfile.ZipFile(path) as archive, archive.open(name) as member:
             yield member
     except KeyError:
-        raise DataError(f"{path} has no {name}") from None
+        raise Error(f"{path} has no {name}") from None
     except (zipfile.BadZipFile, zlib.error, EOFError, ValueError) as error:
-        raise DataError(f"{path} is damaged: {error}") from None
+        raise Error(f"{path} is damaged: {error}") from None
 
 
-def archive_labels(path, side):
-    """Returns the labels of an ImageNet-32 archive (arXiv:1707.08819), counted from 0. Checks the images' shape without reading them."""
+def archive_labels(path: Path, side: int) -> list[int]:
+    """Returns the labels of an ImageNet-32 archive (arXiv:1707.08819), from 0, and checks the shape of its images."""
     with _member(path, "labels.npy") as member:
         labels = np.lib.format.read_array(member)
     if labels.dtype.kind not in "iu" or labels.ndim != 1:
-        raise DataError(f"labels of {path} are {labels.dtype} {labels.shape}, expected integers [images]")
-    for item in np.flatnonzero((labels < 1) | (labels > ARCHIVE_CLASSES)):
-        raise DataError(f"{path} holds label {labels[item]} at item {item}, expected 1 to {ARCHIVE_CLASSES}")
+        raise Error(f"labels of {path} are {labels.dtype} {labels.shape}, expected integers [images]")
+    wrong = np.flatnonzero((labels < 1) | (labels > ARCHIVE_CLASSES))
+    if wrong.size:
+        raise Error(f"{path} holds label {labels[wrong[0]]} at item {wrong[0]}, expected 1 to {ARCHIVE_CLASSES}")
     with _member(path, "data.npy") as member:
         np.lib.format.read_magic(member)
         shape, _, kind = np.lib.format.read_array_header_1_0(member)
     expected = (len(labels), 3 * side * side)
     if (kind, shape) != (np.uint8, expected):
-        raise DataError(
-            f"data of {path} are {kind} {shape}, expected uint8 {expected}: {len(labels)} images of {side}x{side} pixels"
+        raise Error(
+            f"data of {path} are {kind} {shape}, expected uint8 {expected}: "
+            f"{len(labels)} images of {side}x{side} pixels"
         )
     return (labels - 1).tolist()
 
 
-def archive_images(path, stored, side):
-    """Reads a whole archive of images with `stored` x `stored` pixels and returns their centres, [images, side, side, 3]."""
+def archive_images(path: Path, stored: int, side: int) -> np.ndarray:
+    """Reads an archive of images with `stored` x `stored` pixels. Returns their centres, [images, side, side, 3]."""
     with _member(path, "data.npy") as member:
         planes = np.lib.format.read_array(member).reshape(-1, 3, stored, stored)
     first = (stored - side) // 2
