@@ -161,9 +161,11 @@ venv:
 tools:
 	$(call set_up,all_but_python) development
 
+# If ONLY chooses nothing but C++ tests, only their programs are built. Under -n, Python must not start.
+CHOSEN_TESTS = $(if $(findstring n,$(firstword -$(MAKEFLAGS))),,$(if $(ONLY),$$($(RUN_TESTS) --targets | sed 's|^|$(BUILD)/|')))
 ready-to-test: setup
 	$(PYTHON) -m skewbench.jobs.setup.python_setup || echo 'python: the tests of PyTorch tasks will be skipped'
-	+$(PARALLEL_MAKE) programs tests
+	+chosen=$(CHOSEN_TESTS); $(PARALLEL_MAKE) $${chosen:-programs tests}
 
 bundle-setup:
 	$(call set_up,fashion_mnist tools)

@@ -130,15 +130,11 @@ def pytest_invocations(root: Path, only: re.Pattern) -> Iterator[Invocation]:
                 yield Invocation(name, [sys.executable, *arguments])
 
 
-def make_targets(invocations: list[Invocation], cuda: str) -> list[str]:
-    """Returns what make must build first. A Python test may start any of the suite's programs."""
-    build = Path(os.environ.get("SKEWBENCH_BUILD", "build"))  # as make spells it
-    targets = {build / each.program.relative_to(BUILD) for each in invocations if each.program}
+def programs_to_build(invocations: list[Invocation]) -> list[str]:
+    """Returns the test programs, relative to BUILD. The list is empty if a Python test may need any program."""
     if any(each.is_pytest for each in invocations):
-        targets |= {"programs", build / "bin/python"}
-        if cuda == "on_cpu":
-            targets |= {build / "cuda_on_cpu/bin" / name for name in ("train", "bench_train", "bench_kernels")}
-    return sorted(map(str, targets))
+        return []
+    return sorted({str(each.program.relative_to(BUILD)) for each in invocations if each.program})
 
 
 class RunningTest:
@@ -245,7 +241,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
 @click.option("--cuda", type=click.Choice(["on_cpu", "gpu", "none"]), default="none", help="Where CUDA kernels run.")
 @click.option("--full", is_flag=True, help="Include the long tests.")
 @click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
-@click.option("--targets", is_flag=True, help="Only print the make targets that the tests need.")
+@click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
 @click.option("--timeout", type=float, help="Seconds per program or file [300; 1800 with --full].")
 @click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
 def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None, root: Path) -> None:
@@ -254,7 +250,8 @@ def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None,
     invocations = [] if cuda == "gpu" else list(pytest_invocations(root, pattern))  # the longest start first
     invocations += gtest_invocations(root, pattern, full, cuda)
     if targets:
-        click.echo("\n".join(make_targets(invocations, cuda)))
+        for program in programs_to_build(invocations):
+            click.echo(program)
         return
 
     os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)

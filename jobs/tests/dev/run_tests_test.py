@@ -62,7 +62,7 @@ class Project:
     def run(self, *options):
         """Returns the last line."""
         self.code, self.output = capture([*self.command, *options], env=self.environment)
-        return self.output.splitlines()[-1]
+        return self.output.strip().rpartition("\n")[2]
 
     def read(self, name):
         return (self.root / name).read_text()
@@ -124,10 +124,8 @@ def test_single_tests_can_be_selected(project):
     assert project.read("arguments") == "--gtest_filter=*Sum.OfNothing*:*Mean.IsExact*\n"
     assert project.run("--only", "good") == "1 passed, 0 failed, 0 skipped"
 
-    project.run("--only", "Sum", "--targets")
-    assert project.output.split() == [f"{project.build}/tests/kernels/a_test"]
-    project.run("--only", "c_test", "--targets")
-    assert project.output.split() == [f"{project.build}/bin/python", "programs"]
+    assert project.run("--only", "Sum", "--targets") == "tests/kernels/a_test"
+    assert project.run("--only", "Sum|c_test", "--targets") == "", "a Python test may need any program"
 
 
 @pytest.mark.parametrize(
