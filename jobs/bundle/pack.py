@@ -1,6 +1,7 @@
-"""Packs built programs with their libraries, Open MPI and gpu_day into one archive. `make bundle` runs it; README.md has the layout."""
+"""Packs built programs with their libraries, Open MPI and gpu_day into one archive. `make bundle` runs this module."""
 
-import argparse
+from __future__ import annotations
+
 import os
 import re
 import shlex
@@ -10,25 +11,27 @@ import sys
 import tempfile
 from pathlib import Path
 
+import click
+
 from skewbench import Error
-from skewbench.jobs.dev.run_tests import ROOT
 from skewbench.jobs.gpu import gpu_run
 from skewbench.jobs.run import launch
+from skewbench.jobs.setup import layout
+from skewbench.paths import BUILD, ROOT
 
 TOOLS = ("cat", "date", "grep", "mkdir", "nproc", "rm", "tail", "timeout")  # what gpu_day calls
 SOURCES = (
     "LICENSE",
-    "bench/kernels/shapes/*",
-    "bench/python/skewbench/*.py",
-    "jobs/gpu/gpu_day",
+    "bench/kernels/shapes",
+    "bench/python/skewbench",
     "jobs/bundle/start.sh",
-    "analysis/__init__.py",
-    *(
-        f"jobs/{name}.py"
-        for name in ("__init__", "bootstrap", "launch", "python_setup", "bench_pytorch", "pytorch_steps")
-    ),
+    "jobs/gpu/gpu_day",
+    "jobs/measure/pytorch.py",
+    "jobs/measure/pytorch_steps.py",
 )
 GLIBC = re.compile(r"lib(c|m|mvec|dl|rt|pthread|util|resolv)\.so")
+# NVIDIA's driver loads these, and must not get those of another glibc.
+GLIBC_FOR_NVIDIA = ("libdl.so.2", "librt.so.1", "libpthread.so.0", "libutil.so.1")
 COMPILER = re.compile(r"lib(stdc\+\+|gcc_s|gomp)\.so")
 NVIDIA = re.compile(r"lib(cudnn|nccl|cuda)\.so")
 # Components for networks, schedulers, files and OpenSHMEM.
@@ -37,7 +40,7 @@ UNUSED_COMPONENT = re.compile(
     r"|mca_(mtl|io|fs|fbtl|fcoll|sharedfp|atomic|memheap|scoll|spml|sshmem)_|pml_cm|btl_(sm|tcp)"
 )
 COMPILED_IN = ("libgtest-dev", "libcli11-dev")
-# Programs share most of their code, so the dictionary must span several. Hash chains are much faster than trees on such repeats.
+# Programs share most of their code, so the dictionary must span several. Hash chains are fast on such repeats.
 XZ = "xz -T1 --lzma2=dict=64MiB,mf=hc4,mode=normal,nice=64,depth=16"
 WRAPPER = """#!/bin/sh
 self=$0
@@ -49,247 +52,226 @@ root=$(CDPATH= cd -P -- "${{self%/*}}/{up}" && pwd) || exit
 """
 
 
-def output(*command, check=True, **options):
-    return subprocess.run(
-        command, stdout=subprocess.PIPE, text=True, check=check, env={**os.environ, "LC_ALL": "C"}, **options
-    ).stdout
+def output(*command: str | Path, check: bool = True, **options) -> str:
+    """Returns what a command prints in the C locale. With `check`, raises Error if it fails."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, env={**os.environ, "LC_ALL": "C"}, **options)
+    if check and done.returncode:
+        raise Error(f"{command[0]} ended with exit code {done.returncode}")
+    return done.stdout
 
 
-def libraries_of(files):
-    """Returns {name: path} of all libraries that `files` load. Raises OSError if one is missing."""
+def libraries_of(files: list) -> dict[str, Path]:
+    """Returns {name: path} of all libraries that `files` load. Raises Error if one is missing."""
     listing = output("ldd", *files)
-    if missing := re.search(r"(\S+) => not found", listing):
-        raise OSError(f"the loader cannot find {missing[1]}")
+    missing = re.search(r"(\S+) => not found", listing)
+    if missing:
+        raise Error(f"the loader cannot find {missing[1]}")
     return {name: Path(path) for name, path in re.findall(r"^\t([^/\s]+) => (/.*) \(0x", listing, re.M)}
+
+
+def components(folder: Path, pattern: str) -> list[Path]:
+    """Returns the plug-ins of Open MPI or PMIx in `folder` that one host needs."""
+    return [path for path in folder.glob(pattern) if not UNUSED_COMPONENT.search(path.name)]
+
+
+def ask_dpkg(*words: str) -> str:
+    """Returns what dpkg-query knows, which is nothing on other distributions."""
+    if not shutil.which("dpkg-query"):
+        return ""
+    return output("dpkg-query", *words, check=False, stderr=subprocess.DEVNULL)
+
+
+def packages_of(files: list[Path]) -> dict[Path, str]:
+    """Returns the Debian package of each file that has one."""
+    spellings = {}
+    for path in files:
+        real = str(path.resolve())
+        spellings[path] = (real, real.removeprefix("/usr"))
+    listing = ask_dpkg("-S", *set().union(*spellings.values()))
+    listed = {name: package for package, name in re.findall(r"^([\w.+-]+)\S*: (/.*)", listing, re.M)}
+    return {path: listed[name] for path in files for name in spellings[path] if name in listed}
 
 
 class Bundle:
     """The folder that becomes the archive."""
 
-    def __init__(self, root):
+    def __init__(self, root: Path):
         self.root = root
         self.foreign = []  # the originals of other projects' files
         self.loaded = []  # files that the machine's loader may have to load
 
-    def place(self, name):
+    def place(self, name: str) -> Path:
+        """Returns the path of a new file, whose folder then exists."""
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         return self.root / name
 
-    def carry(self, source, name):
-        self.foreign.append(Path(source))
+    def carry(self, source: Path, name: str) -> Path:
+        """Adds another project's file."""
+        self.foreign.append(source)
         return shutil.copy(source, self.place(name))
 
-    def wrap(self, name, command):
-        self.place(name).write_text(WRAPPER.format(up="../" * name.count("/"), command=command))
-        self.place(name).chmod(0o755)
+    def wrap(self, name: str, command: str) -> None:
+        """Adds a script that runs `command`, a function of start.sh."""
+        script = self.place(name)
+        script.write_text(WRAPPER.format(up="../" * name.count("/"), command=command))
+        script.chmod(0o755)
 
-    def add_program(self, source, name):
-        self.loaded.append(self.place(f"libexec/{name}"))
-        output("strip", "-o", self.loaded[-1], source)
+    def add_program(self, source: Path, name: str) -> None:
+        """Adds a stripped program and the script that starts it."""
+        stripped = self.place(f"libexec/{name}")
+        output("strip", "-o", stripped, source)
+        self.loaded.append(stripped)
         self.wrap(name, f'start_program "$root/libexec/{name}"')
 
-    def add_mpi(self, driver):
+    def add_mpi(self) -> list[Path]:
         """Adds mpirun and the components for one host. Returns their originals."""
-        mpirun = Path(shutil.which(launch.find_launcher(driver).command[0])).resolve()
-        paths = dict(
-            re.findall(r"^path:(\w+):(.*)", output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable"), re.M)
-        )
-        parts = {
-            path: "openmpi"
-            for path in Path(paths["pkglibdir"]).glob("mca_*.so")
-            if not UNUSED_COMPONENT.search(path.name)
-        }
+        mpirun = Path(shutil.which(launch.find_launcher(BUILD / "bin/train").command[0])).resolve()
+        info = output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable")
+        folders = {name: Path(path) for name, path in re.findall(r"^path:(\w+):(.*)", info, re.M)}
         launchers = {"mpirun": mpirun}
         if b"OMPI_PRTERUN" in mpirun.read_bytes():  # Open MPI 5 hands over to PRRTE
-            launchers["prterun"] = Path(
-                shutil.which("prterun", path=f"{mpirun.parent}:{os.environ['PATH']}") or "prterun"
-            )
-        pmix = [
-            path.resolve()
-            for name, path in libraries_of([*launchers.values(), *parts]).items()
-            if name.startswith("libpmix")
-        ]
-        for beside in (*pmix, Path(paths["pkglibdir"])):
-            parts |= {
-                path: "pmix" for path in beside.parent.glob("pmix/*.so") if not UNUSED_COMPONENT.search(path.name)
-            }
-        self.loaded += [self.carry(path, f"lib/{folder}/{path.name}") for path, folder in parts.items()]
-        folders = [
-            Path(paths["pkgdatadir"]),
-            Path(paths["datadir"], "prte"),
-            *(path.parents[1] / "share/pmix" for path in pmix),
-        ]
-        for text in (path for folder in folders for path in folder.glob("help-*.txt")):
-            shutil.copy(text, self.place(f"share/openmpi/{text.name}"))
+            found = shutil.which("prterun", path=f"{mpirun.parent}:{os.environ['PATH']}")
+            launchers["prterun"] = Path(found or "prterun")
         for name, path in launchers.items():
             self.add_program(path, f"bin/{name}")
             self.foreign.append(path)
-        return [*launchers.values(), *parts]
 
-    def add_libraries(self, programs):
+        plug_ins = dict.fromkeys(components(folders["pkglibdir"], "mca_*.so"), "openmpi")
+        libraries = libraries_of([*launchers.values(), *plug_ins])
+        pmix = [path.resolve() for name, path in libraries.items() if name.startswith("libpmix")]
+        for neighbour in (*pmix, folders["pkglibdir"]):
+            plug_ins.update(dict.fromkeys(components(neighbour.parent, "pmix/*.so"), "pmix"))
+        for path, project in plug_ins.items():
+            self.loaded.append(self.carry(path, f"lib/{project}/{path.name}"))
+
+        pmix_messages = [path.parents[1] / "share/pmix" for path in pmix]
+        for folder in (folders["pkgdatadir"], folders["datadir"] / "prte", *pmix_messages):
+            for messages in folder.glob("help-*.txt"):
+                shutil.copy(messages, self.place(f"share/openmpi/{messages.name}"))
+        return [*launchers.values(), *plug_ins]
+
+    def add_libraries(self, programs: list[Path]) -> None:
         """Adds the libraries of `programs`, and TOOLS with theirs."""
-        needed, tools = libraries_of(programs), [shutil.which(name) for name in TOOLS]
-        for name in (
-            "libdl.so.2",
-            "librt.so.1",
-            "libpthread.so.0",
-            "libutil.so.1",
-        ):  # the driver must not get those of another glibc
+        tools = {name: Path(shutil.which(name)) for name in TOOLS}
+        needed = libraries_of(programs)
+        for name in GLIBC_FOR_NVIDIA:
             needed[name] = needed["libc.so.6"].with_name(name)
-        for name, path in (libraries_of(tools) | needed).items():
+        for name, path in (libraries_of(list(tools.values())) | needed).items():
             if NVIDIA.match(name):
                 self.add_placeholder(name, path)
-                continue
-            folder = (
-                "glibc"
-                if GLIBC.match(name)
-                else "compiler"
-                if COMPILER.match(name)
-                else "common"
-                if name in needed
-                else "tools"
-            )
-            copy = self.carry(path, f"lib/{folder}/{name}")
-            self.loaded += [copy] * (folder == "common")
-        self.carry("/lib64/ld-linux-x86-64.so.2", "libexec/bin/ld.so")
-        for name, path in zip(TOOLS, tools):
+            elif GLIBC.match(name):
+                self.carry(path, f"lib/glibc/{name}")
+            elif COMPILER.match(name):
+                self.carry(path, f"lib/compiler/{name}")
+            elif name in needed:
+                self.loaded.append(self.carry(path, f"lib/common/{name}"))
+            else:
+                self.carry(path, f"lib/tools/{name}")
+        self.carry(Path("/lib64/ld-linux-x86-64.so.2"), "libexec/bin/ld.so")
+        for name, path in tools.items():
             self.carry(path, f"libexec/tools/{name}")
             self.wrap(f"tools/{name}", f'start_tool "$root/libexec/tools/{name}"')
 
-    def add_placeholder(self, name, path):
-        """Adds a library that lets programs start without `name`. It reports no version, which they check before any other call."""
-        functions = re.findall(rf" [TW] ({NVIDIA.match(name)[1]}\w+)", output("nm", "-D", path))
-        refuse = f'fputs("{name} is not installed\\n", stderr); exit(1);'
-        source = "#include <stdio.h>\n#include <stdlib.h>\n" + "".join(
-            f"long {function}(void) {{ {'return 0;' if function.endswith('GetVersion') else refuse} }}\n"
-            for function in functions
-        )
-        output(
-            *shlex.split(os.environ.get("CXX", "g++")),
-            "-shared",
-            "-fPIC",
-            "-s",
-            f"-Wl,--as-needed,--default-symver,-soname,{name}",
-            "-x",
-            "c",
-            "-",
-            "-o",
-            self.place(f"lib/absent/{name}/{name}"),
-            input=source,
-        )
+    def add_placeholder(self, name: str, path: Path) -> None:
+        """Adds a library that lets programs start without `name`. It reports no version, which they check first."""
+        prefix = NVIDIA.match(name)[1]
+        source = "#include <stdio.h>\n#include <stdlib.h>\n"
+        for function in re.findall(rf" [TW] ({prefix}\w+)", output("nm", "-D", path)):
+            if function.endswith("GetVersion"):
+                source += f"long {function}(void) {{ return 0; }}\n"
+            else:
+                source += f'long {function}(void) {{ fputs("{name} is not installed\\n", stderr); exit(1); }}\n'
+        compiler = shlex.split(os.environ.get("CXX", "g++"))
+        flags = f"-shared -fPIC -s -Wl,--as-needed,--default-symver,-soname,{name} -x c -".split()
+        output(*compiler, *flags, "-o", self.place(f"lib/absent/{name}/{name}"), input=source)
 
-    def write_probes(self):
-        """Lists a few files for start.sh: a system that can load these can load all."""
-        newest = {}
-        for path in sorted(self.loaded, key=lambda path: path.name != "train"):
+    def write_probes(self) -> None:
+        """Lists the files that need the newest symbols, for start.sh: a system that can load these can load all."""
+        driver = self.root / "libexec/bin/train"
+        newest, probes = {}, {}  # by family of symbols
+        for path in (driver, *self.loaded):
             needs = output("objdump", "-p", path).partition("Version References")[2]
             for family, number in re.findall(r" (GLIBC|GLIBCXX|CXXABI|GCC|G?OMP)_([\d.]+)$", needs, re.M):
-                if (version := [*map(int, number.split("."))]) > newest.get(family, [[]])[0]:
-                    newest[family] = version, str(path.relative_to(self.root))
-        self.place("lib/probes").write_text(
-            "\n".join(sorted({"libexec/bin/train", *(name for _, name in newest.values())})) + "\n"
-        )
+                version = [int(part) for part in number.split(".")]
+                if version > newest.get(family, []):
+                    newest[family], probes[family] = version, path
+        lines = {f"{path.relative_to(self.root)}\n" for path in (driver, *probes.values())}
+        self.place("lib/probes").write_text("".join(sorted(lines)))
 
-    def add_licences(self, toolkit):
+    def add_licences(self, toolkit: str) -> list[str]:
         """Copies the licences that dpkg and the CUDA toolkit provide. Returns the files for which there is none."""
+        packages = packages_of(self.foreign)
+        texts = {}
+        for package in {*packages.values(), *COMPILED_IN}:
+            text = Path("/usr/share/doc", package, "copyright")
+            if text.exists():
+                texts[package] = text
+        unknown = [path.name for path in self.foreign if packages.get(path) not in texts]
 
-        def spellings(path):
-            return {str(path.resolve()), str(path.resolve()).removeprefix("/usr")}
-
-        def query(*words):
-            return (
-                output("dpkg-query", *words, check=False, stderr=subprocess.DEVNULL)
-                if shutil.which("dpkg-query")
-                else ""
-            )
-
-        listing = query("-S", *(name for path in self.foreign for name in spellings(path)))
-        owners = {path: package for package, path in re.findall(r"^([\w.+-]+)\S*: (/.*)", listing, re.M)}
-        texts = {package: Path("/usr/share/doc", package, "copyright") for package in {*owners.values(), *COMPILED_IN}}
-        texts = {package: path for package, path in texts.items() if path.exists()}
-        unknown = [path.name for path in self.foreign if not any(owners.get(name) in texts for name in spellings(path))]
-        index = (
-            query("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
-            if texts
-            else ""
-        )
+        system = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())[1]
+        index = f"From {system}, which publishes the sources.\n\n"
+        if texts:
+            index += ask_dpkg("-W", "-f", "${Package}: source package ${source:Package} ${source:Version}\n", *texts)
         if toolkit:
             found = [*Path(toolkit).glob("EULA.txt"), *Path(toolkit).glob("*/nvidia_cuda_runtime*/**/License.txt")]
-            texts |= {"cuda-runtime": path for path in found}
-            unknown += [] if found else ["the CUDA runtime"]
-        texts |= {f"common-licenses/{path.name}": path for path in Path("/usr/share/common-licenses").glob("*")}
+            if found:
+                texts["cuda-runtime"] = found[-1]
+            else:
+                unknown.append("the CUDA runtime")
+        for path in Path("/usr/share/common-licenses").glob("*"):
+            texts[f"common-licenses/{path.name}"] = path
         for name, path in texts.items():
             shutil.copy(path, self.place(f"licences/{name}"))
-        system = re.search(r'PRETTY_NAME="?([^"\n]*)', Path("/etc/os-release").read_text())[1]
-        self.place("licences/INDEX").write_text(
-            f"From {system}, which publishes the sources.\n\n{index}"
-            + "".join(f"{name}: no licence found\n" for name in unknown)
-        )
+        self.place("licences/INDEX").write_text(index + "".join(f"{name}: no licence found\n" for name in unknown))
         return unknown
 
 
-def cuda_requirement(toolkit):
-    """Returns a sentence about the driver that the programs need. Any driver of the toolkit's major version will do."""
+def cuda_requirement(toolkit: str) -> str:
+    """Says which driver the programs need. Any driver of the toolkit's major version will do."""
     if not toolkit:
         return "This bundle was built without CUDA."
     major = re.search(r"release (\d+)", output(Path(toolkit, "bin/nvcc"), "--version"))[1]
     return f"On the GPU's machine, nvidia-smi must show CUDA Version {major}.0 or later."
 
 
-def fill(bundle, build, programs, toolkit):
+def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
+    """Puts everything into the bundle's folder."""
     for program in programs:
-        bundle.add_program(program, str(program.relative_to(build)))
-    bundle.add_libraries(programs + bundle.add_mpi(build / "bin/train"))
+        bundle.add_program(program, str(program.absolute().relative_to(BUILD)))
+    bundle.add_libraries(programs + bundle.add_mpi())
     bundle.write_probes()
-    for source in (
-        path for pattern in SOURCES for path in ROOT.glob(pattern) if not path.stem.endswith(("_test", "_fixture"))
-    ):
-        shutil.copy(source, bundle.place(source.relative_to(ROOT)))
-    bundle.place("README.md").write_text(
-        (ROOT / "jobs/bundle/usage.md").read_text().replace("@CUDA@", cuda_requirement(toolkit))
-    )
+    layout.copy_sources(SOURCES, bundle.root)
+    usage = (ROOT / "jobs/bundle/usage.md").read_text()
+    bundle.place("README.md").write_text(usage.replace("@CUDA@", cuda_requirement(toolkit)))
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
-    bundle.place("libexec/bin/revision").write_text(" ".join(gpu_run.revision()) + "\n")
+    layout.write_revision(bundle.root / "libexec/bin")
     gpu_run.write_test_list(bundle.root)
-    if unknown := bundle.add_licences(toolkit):
-        print(
-            f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass the archive on"
-        )
+    unknown = bundle.add_licences(toolkit)
+    if unknown:
+        print(f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass it on")
 
 
-def main(arguments):
-    parser = argparse.ArgumentParser(description="Pack programs for a machine without packages.")
-    parser.add_argument("programs", nargs="+", type=Path, help="programs below the build folder")
-    parser.add_argument("--build", required=True, type=Path, help="build folder")
-    parser.add_argument("--out", required=True, type=Path, help="NAME.tar.xz, or NAME.tar for no compression")
-    parser.add_argument("--toolkit", help="folder of the CUDA toolkit, for its version and licence")
-    options = parser.parse_args(arguments)
+@click.command()
+@click.argument("programs", nargs=-1, required=True, type=Path)
+@click.option("--out", required=True, type=Path, help="NAME.tar.xz, or NAME.tar for no compression.")
+@click.option("--toolkit", default="", help="The folder of the CUDA toolkit, for its version and licence.")
+def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
+    """Pack PROGRAMS of the build folder for a machine without packages."""
     launch.catch_signals()
+    tar = "tar -c --sort=name --owner=0 --group=0 --mode=a+rX -f archive".split()
+    if out.suffix == ".xz":
+        tar += ["-I", XZ]
     try:
-        with tempfile.TemporaryDirectory(dir=options.out.parent) as folder:
-            fill(Bundle(Path(folder, "skewbench")), options.build, options.programs, options.toolkit)
-            output(
-                "tar",
-                "-c",
-                *["-I", XZ] * (options.out.suffix == ".xz"),
-                "--sort=name",
-                "--owner=0",
-                "--group=0",
-                "--mode=a+rX",
-                "-f",
-                "archive",
-                "skewbench",
-                cwd=folder,
-            )
-            os.replace(Path(folder, "archive"), options.out)
-    except subprocess.CalledProcessError as error:
-        sys.exit(f"bundle: {error.cmd[0]} ended with exit code {error.returncode}")
+        with tempfile.TemporaryDirectory(dir=out.parent) as folder:
+            fill(Bundle(Path(folder, "skewbench")), list(programs), toolkit)
+            output(*tar, "skewbench", cwd=folder)
+            os.replace(Path(folder, "archive"), out)
     except (OSError, Error) as error:
         sys.exit(f"bundle: {error}")
-    print(f"{options.out}: {len(options.programs)} programs, {options.out.stat().st_size / 1e6:.1f} MB")
-    print(cuda_requirement(options.toolkit))
+    print(f"{out}: {len(programs)} programs, {out.stat().st_size / 1e6:.1f} MB")
+    print(cuda_requirement(toolkit))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main()

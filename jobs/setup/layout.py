@@ -10,11 +10,13 @@ from skewbench.paths import ROOT
 
 PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
 # These keep the paths that they have in a clone.
-FOLDERS = (
+SOURCES = (
+    "LICENSE",
     "analysis",
     "bench/kernels/shapes",
     "bench/python/examples",
     "jobs",
+    "kernels/base/version.h",
     "partitions",
     "results/published",
     "results/stored",
@@ -54,20 +56,20 @@ def write_revision(folder: Path) -> None:
     (folder / "revision").write_text(" ".join(git_state()) + "\n")
 
 
-def copy_sources(package: Path, folders: tuple[str, ...] = FOLDERS) -> None:
-    """Makes the new folder `package` from the Python modules and `folders` of this clone, without their tests."""
-    shutil.copytree(ROOT / "bench/python/skewbench", package, ignore=_LEFT_OUT)
-    for folder in folders:
-        if (ROOT / folder).is_dir():
-            shutil.copytree(ROOT / folder, package / folder, ignore=_LEFT_OUT)
-    (package / "kernels/base").mkdir(parents=True)
-    shutil.copy(ROOT / "kernels/base/version.h", package / "kernels/base")
-    shutil.copy(ROOT / "LICENSE", package)
+def copy_sources(names: tuple[str, ...], target: Path) -> None:
+    """Copies files and folders of this clone to the same paths below `target`, without tests and C++."""
+    for name in names:
+        if (ROOT / name).is_dir():
+            shutil.copytree(ROOT / name, target / name, ignore=_LEFT_OUT)
+        else:
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, target / name)
 
 
 def copy_package(package: Path, build: Path) -> None:
     """Makes the new folder `package` from this clone, and from the programs and datasets of the folder `build`."""
-    copy_sources(package)
+    shutil.copytree(ROOT / "bench/python/skewbench", package, ignore=_LEFT_OUT)
+    copy_sources(SOURCES, package)
     programs = package / "build/bin"
     programs.mkdir(parents=True)
     for name in PROGRAMS:

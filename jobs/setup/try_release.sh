@@ -2,8 +2,9 @@
 # The check before a release: try_release.sh bookworm|trixie [TARGET...]
 #
 # Makes a bare Debian in a temporary folder (git, make, g++ and ca-certificates, nothing else), clones HEAD into it and runs
-# each `make TARGET` (default: run), as on a machine that has not seen the project. Prints its last lines (all, if it
-# fails) and the time of each phase, exits with its exit status and leaves nothing behind. Root only.
+# each `make TARGET` (default: run), as on a machine that has not seen the project. The TARGET `pip` instead follows
+# the guide to `pip install .`, and trains from another folder. Prints the last lines (all, after a failure)
+# and the time of each phase, exits with its exit status and leaves nothing behind. Root only.
 #
 # The host's certificates, proxies and pip configuration are copied.
 # Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 3 GB free.
@@ -28,7 +29,7 @@ try() {
   say "making a bare $suite in $system"
   debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
     { tail -n 5 "$log"; stop "debootstrap failed"; }
-  # The root must be a mount point, or make test-slurm cannot create namespaces.
+  # The root must be a mount point, or the tests of Slurm cannot create namespaces.
   mount --bind "$system" "$system" && mount -t proc proc "$system/proc" && mount -t sysfs sysfs "$system/sys" &&
     mount -t tmpfs shm "$system/dev/shm" &&
     mount -t devpts -o newinstance,ptmxmode=0666 pts "$system/dev/pts" || stop "cannot mount /proc, /sys and /dev"
@@ -44,13 +45,32 @@ try() {
   for target in ${targets:-run}; do
     SECONDS=0
     env -i HOME="$HOME" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin ${settings[@]+"${settings[@]}"} \
-      chroot "$system" make --no-print-directory -C skewbench "$target" 2>&1 |
+      chroot "$system" sh -ec "$(commands "$target")" 2>&1 |
       while IFS= read -r line; do printf '%4d %s\n' $SECONDS "$line"; done >"$log"
     code=$?
     tail -n $([ $code = 0 ] && echo 40 || echo +1) "$log"
-    say "make $target on $suite ended with $code after $SECONDS s: $(phases)"
+    say "$target on $suite ended with $code after $SECONDS s: $(phases)"
     [ $code = 0 ] || return $code
   done
+}
+
+# Prints the shell commands that try a target.
+commands() {
+  [ "$1" = pip ] || { echo "make --no-print-directory -C skewbench $1"; return; }
+  cat <<'END'
+apt-get update -qq
+DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends python3-venv libopenmpi-dev openmpi-bin libhdf5-dev \
+  pkg-config libdnnl-dev libcli11-dev libfmt-dev zlib1g-dev libbenchmark-dev dataset-fashion-mnist >/dev/null
+python3 -m venv /environment
+/environment/bin/pip install -v /skewbench
+mkdir /elsewhere
+cd /elsewhere
+PATH=/environment/bin:$PATH
+skewbench --version
+skewbench sweep run jobs/sweeps/first.toml --jobs "$(nproc)"
+skewbench report jobs/sweeps/first.toml
+skewbench bench comm --quick
+END
 }
 
 # Prints the seconds of each phase, from the log's timestamps.
@@ -62,7 +82,7 @@ phases() {
 
 first="" system=$(mktemp -d) && log=$system/log && chmod 755 "$system" || exit 1  # system users must be able to read /
 export suite targets root system log
-export -f try phases say stop
+export -f try commands phases say stop
 set -m  # a separate process group, so that only this script gets Ctrl-C
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP

@@ -1,5 +1,6 @@
-"""Spack recipe of skewbench, for Spack 1.0 or later. README.md says how to use it, and that it is untried."""
+"""Spack recipe of skewbench, for Spack 1.0 or later. ../README.md says how to use it, and that it is untried."""
 
+# ruff: noqa: F403, F405
 from spack.package import *
 from spack_repo.builtin.build_systems.makefile import MakefilePackage
 
@@ -26,10 +27,14 @@ class Skewbench(MakefilePackage):
 
     with default_args(type=("build", "run")):
         depends_on("python@3.11:")
+        depends_on("py-click@8.1:")
         depends_on("py-h5py ~mpi")
+        depends_on("py-jinja2@3:")
         depends_on("py-matplotlib@3.9:")
         depends_on("py-numpy")
         depends_on("py-pillow@10: +jpeg +zlib")
+        depends_on("py-rich@13:")
+        depends_on("py-scipy@1.10:")
 
     with when("+cuda"):
         depends_on("cuda@12:")
@@ -40,9 +45,8 @@ class Skewbench(MakefilePackage):
     def variables(self):
         """The variables of every call of make. Spack's compiler wrappers add the dependencies' folders."""
         spec = self.spec
-        march = {"x86_64": "x86-64", "aarch64": "armv8-a"}.get(
-            spec.target.generic.name, spec.target.generic.name.replace("_", "-")
-        )
+        target = spec.target.generic.name
+        march = "armv8-a" if target == "aarch64" else target.replace("_", "-")
         variables = [
             "APT=no",
             "PIP=no",
