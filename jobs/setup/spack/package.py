@@ -1,6 +1,8 @@
 """Spack recipe of skewbench, for Spack 1.0 or later. ../README.md says how to use it, and that it is untried."""
 
 # ruff: noqa: F403, F405
+from __future__ import annotations
+
 from spack.package import *
 from spack_repo.builtin.build_systems.makefile import MakefilePackage
 
@@ -42,7 +44,7 @@ class Skewbench(MakefilePackage):
         depends_on("nccl")
 
     @property
-    def variables(self):
+    def variables(self) -> list[str]:
         """The variables of every call of make. Spack's compiler wrappers add the dependencies' folders."""
         spec = self.spec
         target = spec.target.generic.name
@@ -59,9 +61,9 @@ class Skewbench(MakefilePackage):
         return [*variables, "NVCC="]
 
     @property
-    def build_targets(self):
+    def build_targets(self) -> list[str]:
         return ["build", *self.variables]
 
     @property
-    def install_targets(self):
+    def install_targets(self) -> list[str]:
         return ["install", f"PREFIX={self.prefix}", *self.variables]
