@@ -1,4 +1,6 @@
-"""The style of figures: distinct lines, a fixed colour per algorithm, and labels next to the lines instead of a legend."""
+"""The style of all figures: fonts, a fixed colour for each algorithm, panels, ticks and legends."""
+
+from __future__ import annotations
 
 import collections
 import colorsys
@@ -6,13 +8,14 @@ import logging
 import math
 import os
 import zlib
+from pathlib import Path
 
-# Figures ignore the user's settings. Matplotlib reads its settings on import, so other modules take `plt` and `ticker` from here.
+# Figures ignore the user's settings. Matplotlib reads them on import, so other modules take `plt` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
 logging.getLogger("matplotlib").setLevel(logging.ERROR)  # hides a harmless warning about an unwritable HOME
 
-import matplotlib.pyplot as plt
-from matplotlib import colors, ticker
+import matplotlib.pyplot as plt  # noqa: E402
+from matplotlib import axis, colors, ticker  # noqa: E402
 
 plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
@@ -40,6 +43,9 @@ STYLE = {
     "axes.axisbelow": True,
     "xtick.major.size": 3,
     "ytick.major.size": 3,
+    "legend.frameon": False,
+    "legend.fontsize": 9,
+    "legend.handlelength": 3,  # long enough to show the dashes beside the marker
     "figure.facecolor": "white",
     "axes.facecolor": "none",
     "svg.hashsalt": "skewbench",
@@ -48,8 +54,8 @@ STYLE = {
     "savefig.bbox": "tight",  # include labels outside the axes, however long
 }
 
-# Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green blindness, and the
-# others are spread as widely as possible in Oklab. Markers, which follow this order, separate similar ones.
+# Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green
+# blindness, and the others are spread as widely as possible in Oklab. Markers follow this order and part similar ones.
 COLOURS = {
     "all_reduce_sgd": "#6e7781",  # the reference stays neutral
     "d_psgd": "#d55e00",
@@ -77,138 +83,106 @@ COLOURS = {
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
+NAME_HEIGHT = 0.19  # inches from one entry of a legend to the next
 
 
-def look_of(algorithm, variant=0):
-    """Returns the plot() arguments of an algorithm's series number `variant`. A name outside COLOURS gets a hue from its hash."""
-    number = list(COLOURS).index(algorithm) if algorithm in COLOURS else zlib.crc32(algorithm.encode(errors="replace"))
-    colour = COLOURS.get(algorithm) or colors.to_hex(
-        colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number))
-    )
+def look_of(algorithm: str, variant: int = 0) -> dict:
+    """Returns the plot() arguments of an algorithm's series number `variant`. Unknown names get a hue by hash."""
+    if algorithm in COLOURS:
+        number = list(COLOURS).index(algorithm)
+        colour = COLOURS[algorithm]
+    else:
+        number = zlib.crc32(algorithm.encode(errors="replace"))
+        colour = colors.to_hex(colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number)))
     return {
         "color": colour,
         "linestyle": DASHES[variant % len(DASHES)],
-        "linewidth": 1.8,
+        "linewidth": 1.5,
         "marker": MARKERS[(number + variant) % len(MARKERS)],
-        "markersize": 4,
+        "markersize": 3.5,
     }
 
 
-def looks_of(algorithms):
-    """Returns plot() arguments per series. The colour depends on the algorithm's name alone; its series differ in dashes and markers."""
-    seen, looks = collections.Counter(), []
-    for name in (algorithm.partition(":")[0] for algorithm in algorithms):
+def looks_of(algorithms: list[str]) -> list[dict]:
+    """Returns plot() arguments for each series. Those of one algorithm share a colour and differ in dashes."""
+    seen = collections.Counter()
+    looks = []
+    for algorithm in algorithms:
+        name = algorithm.partition(":")[0]
         looks.append(look_of(name, seen[name]))
         seen[name] += 1
     return looks
 
 
-def distinct_looks(count):
+def distinct_looks(count: int) -> list[dict]:
     """Returns plot() arguments for series that are not algorithms. None is grey."""
     names = list(COLOURS)[1:]
     return [look_of(names[number % len(names)], number // len(names)) for number in range(count)]
 
 
-def panels(count, x_label="", columns=None, width=2, height=2.4, gap=0.3, **share):
-    """Returns (figure, axes, columns) for `count` panels that share the x axis. Sizes are in inches and exclude labels."""
-    columns = columns or (count if count <= 3 else 2 if count == 4 else 3)
-    rows, between = -(-count // columns), 0.7
-    figure, axes = plt.subplots(
-        rows,
-        columns,
-        sharex=True,
-        squeeze=False,
-        **share,
-        figsize=(columns * width + (columns - 1) * gap, rows * height + (rows - 1) * between),
-        gridspec_kw={"left": 0, "right": 1, "bottom": 0, "top": 1, "wspace": gap / width, "hspace": between / height},
+def panels(
+    count: int,
+    x_label: str = "",
+    columns: int | None = None,
+    width: float = 2,
+    height: float = 2.4,
+    gap: float = 0.3,
+    sharey: bool | str = False,
+) -> tuple[plt.Figure, list[plt.Axes], int]:
+    """Returns the figure, the axes and the number of columns. Sizes are in inches and exclude labels."""
+    if columns is None:
+        columns = 2 if count == 4 else min(count, 3)
+    rows = math.ceil(count / columns)
+    row_gap = 0.7
+    size = (columns * (width + gap) - gap, rows * (height + row_gap) - row_gap)
+    spacing = {"left": 0, "right": 1, "bottom": 0, "top": 1, "wspace": gap / width, "hspace": row_gap / height}
+    figure, grid = plt.subplots(
+        rows, columns, sharex=True, sharey=sharey, squeeze=False, figsize=size, gridspec_kw=spacing
     )
-    for number, axis in enumerate(axes.flat):
-        if number >= count:
-            axis.axis("off")
-        elif number + columns >= count:
-            axis.set_xlabel(x_label)
-            axis.tick_params(labelbottom=True)
-    return figure, list(axes.flat[:count]), columns
+    axes = list(grid.flat[:count])
+    for unused in grid.flat[count:]:
+        unused.axis("off")
+    for lowest in axes[-columns:]:
+        lowest.set_xlabel(x_label)
+        lowest.tick_params(labelbottom=True)
+    return figure, axes, columns
 
 
-def log_ticks(axis):
-    """Labels a logarithmic axis with plain numbers: 1, 2, 5, 10 if it spans less than two decades, else powers of ten."""
-    low, high = axis.get_view_interval()
-    axis.set_major_locator(ticker.LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
-    axis.set_major_formatter(ticker.FuncFormatter(lambda value, _: f"{value:g}"))
-    axis.set_minor_formatter(ticker.NullFormatter())
+def log_ticks(scale: axis.Axis) -> None:
+    """Labels a logarithmic axis with plain numbers: 1, 2, 5, 10 if it spans under two decades, else powers of ten."""
+    low, high = scale.get_view_interval()
+    scale.set_major_locator(ticker.LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
+    scale.set_major_formatter(ticker.FuncFormatter(lambda value, _: f"{value:g}"))
+    scale.set_minor_formatter(ticker.NullFormatter())
 
 
-def fixed_ticks(axis, values):
+def fixed_ticks(scale: axis.Axis, values: list[float]) -> None:
     """Labels exactly the given values of an axis, as plain numbers."""
-    axis.set_major_locator(ticker.FixedLocator(values))
-    axis.set_minor_locator(ticker.NullLocator())
-    axis.set_major_formatter(ticker.ScalarFormatter())
+    scale.set_major_locator(ticker.FixedLocator(values))
+    scale.set_minor_locator(ticker.NullLocator())
+    scale.set_major_formatter(ticker.ScalarFormatter())
 
 
-NAME_SIZE, NAME_HEIGHT = 9, 1.25 * 9 / 72  # points; inches from one name to the next
+def name_lines(panel: plt.Axes, ends: list[tuple]) -> None:
+    """Puts a legend to the right of a panel. `ends` holds (x, y, name, look) of each line; the highest comes first."""
+    ends = sorted(ends, key=lambda end: -end[1])
+    handles = [plt.Line2D([], [], label=name, **look) for _, _, name, look in ends]
+    panel.legend(handles=handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
 
 
-def name_lines(axis, ends):
-    """Labels the line ends (x, y, name, look) to the right of the axes, without overlaps. x is None for lines in other panels only."""
-    figure = axis.figure
-    figure.canvas.draw()  # the scales must be settled before positions are read
-    spacing = NAME_HEIGHT / (axis.get_position().height * figure.get_figheight())  # as a share of the axes
-    to_share = axis.transAxes.inverted()
-    places = [to_share.transform(axis.transData.transform((1 if x is None else x, y))) for x, y, _, _ in ends]
-    heights = spread([place[1] for place in places], spacing)
-    for (x_share, y_share), height, (x, _, name, look) in zip(places, heights, ends):
-        colour = look["color"]
-        if x is not None:
-            axis.annotate(
-                "",
-                xy=(x_share, y_share),
-                xytext=(1.045, height),
-                xycoords="axes fraction",
-                textcoords="axes fraction",
-                arrowprops={
-                    "arrowstyle": "-",
-                    "color": colour,
-                    "linewidth": 0.9,
-                    "linestyle": ":",
-                    "alpha": 0.8,
-                    "shrinkA": 0,
-                    "shrinkB": 2,
-                },
-            )
-        axis.plot(
-            [1.06], [height], color=colour, marker=look["marker"], markersize=4, transform=axis.transAxes, clip_on=False
-        )
-        axis.annotate(
-            name,
-            xy=(1.06, height),
-            xycoords="axes fraction",
-            xytext=(6, 0),
-            textcoords="offset points",
-            va="center",
-            ha="left",
-            color=colour,
-            fontsize=NAME_SIZE,
-            annotation_clip=False,
-        )
+def legend_below(figure: plt.Figure, looks: dict[str, dict]) -> None:
+    """Puts a legend of {name: look} below the whole figure, in as many columns as fit."""
+    handles = [plt.Line2D([], [], label=name, **look) for name, look in looks.items()]
+    column_inches = 0.6 + 0.065 * max(map(len, looks))
+    columns = max(1, int((figure.get_figwidth() + 0.7) / column_inches))
+    bottom = figure.get_tightbbox().y0 / figure.get_figheight()
+    figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)
 
 
-def spread(wanted, spacing):
-    """Returns positions in [0, 1] that keep the order of `wanted`, are at least `spacing` apart, and move as little as possible."""
-    order = sorted(range(len(wanted)), key=lambda i: wanted[i])
-    groups = []  # (centre, members): members are `spacing` apart around their centre
-    for i in order:
-        groups.append((wanted[i], [i]))
-        while len(groups) > 1:
-            (low, below), (high, above) = groups[-2:]
-            if high - low >= spacing * (len(below) + len(above)) / 2:
-                break
-            centre = (low * len(below) + high * len(above)) / (len(below) + len(above))
-            groups[-2:] = [(centre, below + above)]
-    positions = [0.0] * len(wanted)
-    for centre, members in groups:
-        half = spacing * (len(members) - 1) / 2
-        centre = max(half, min(1 - half, centre)) if 2 * half <= 1 else 0.5
-        for place, i in enumerate(members):
-            positions[i] = centre - half + place * spacing
-    return positions
+def save(figure: plt.Figure, stem: Path) -> None:
+    """Writes STEM.svg, .pdf and .png, and closes the figure. The same figure gives the same bytes."""
+    box = figure.get_tightbbox().padded(0.1)  # measured once for all three
+    figure.savefig(f"{stem}.svg", bbox_inches=box, metadata={"Date": None})
+    figure.savefig(f"{stem}.pdf", bbox_inches=box, metadata={"CreationDate": None})
+    figure.savefig(f"{stem}.png", bbox_inches=box, dpi=200)
+    plt.close(figure)

@@ -1,351 +1,302 @@
-"""Draws the figures of a sweep as SVG, PDF and PNG: those in FIGURES, and the values that algorithms recorded."""
+"""The figures of a sweep. Each is a function of a Grid that returns a Drawing, or None if it has nothing to show."""
 
-import functools
+from __future__ import annotations
+
+import textwrap
+from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
 
-from skewbench.analysis.figures import over_the_run, speed_up_figure
-from skewbench.analysis.figures.figure_style import (
-    NAME_HEIGHT,
-    STYLE,
-    fixed_ticks,
-    log_ticks,
-    name_lines,
-    panels,
-    plt,
-    ticker,
-)
-from skewbench.analysis.figures.series import lines_by_place, series_labels, series_looks
-from skewbench.analysis.report import result_table
+from skewbench.analysis.figures import curves, figure_style
+from skewbench.analysis.figures.curves import Curve, Quantity
+from skewbench.analysis.figures.figure_style import QUIET, plt, ticker
+from skewbench.analysis.report import speed_up, table
+from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
+from skewbench.analysis.runs.results_file import CLOCK, Run
+
+EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
+PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)
+# Identical models are up to this far from their computed mean. Networks train in float, these tasks in double.
+ROUNDING_OF_FLOAT = 1e-4
+ROUNDING_OF_DOUBLE = 1e-12
+DOUBLE_MODELS = ("quadratics", "pca")
 
 
 @dataclass
-class Figure:
-    name: str
+class Drawing:
+    """A figure with its texts."""
+
+    figure: plt.Figure
     title: str
     caption: str
-    svg: Path
 
 
-def draw_figures(grid, folder):
-    """Draws into `folder` and returns the Figures. Figures without data are omitted."""
-    folder = Path(folder)
+def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
+    """Writes each figure that has data to FOLDER/NAME.svg, .pdf and .png, and returns them by name."""
     folder.mkdir(parents=True, exist_ok=True)
-    labels, looks = series_labels(grid), series_looks(grid)
-    runs = {
-        f"over_the_run_{number}": functools.partial(
-            over_the_run.over_the_run, case=case, label=labels[row], look=looks[row]
-        )
-        for number, (row, case) in enumerate(over_the_run.drawn_cases(grid), 1)
-    }
-    figures = []
-    with plt.rc_context(STYLE):
-        for name, draw in {**FIGURES, **runs}.items():
-            drawn = draw(grid)
-            if drawn is None:
-                continue
-            figure, title, caption = drawn
-            figure.canvas.draw()
-            box = figure.get_tightbbox().padded(0.1)  # measured once for all three
-            # A fixed date and salt keep the file the same for the same results.
-            figure.savefig(folder / f"{name}.svg", bbox_inches=box, metadata={"Date": None})
-            figure.savefig(folder / f"{name}.pdf", bbox_inches=box, metadata={"CreationDate": None})
-            figure.savefig(folder / f"{name}.png", bbox_inches=box, dpi=200)
-            plt.close(figure)
-            figures.append(Figure(name, title, caption, folder / f"{name}.svg"))
-    return figures
+    drawings = {}
+    with plt.rc_context(figure_style.STYLE):
+        for name, drawing in _drawings(grid):
+            if drawing is not None:
+                figure_style.save(drawing.figure, folder / name)
+                drawings[name] = drawing
+    return drawings
 
 
-def _curves(grid, across, up, x_label, y_label, band=None, log_x=False, log_y=False):
-    """Draws one panel per skew and worker count, with one line per series. Returns None without data."""
-    drawn = {}
-    for place, lines in lines_by_place(grid).items():
-        for line in lines:
-            x, y = line.mean_over_seeds(across), line.mean_over_seeds(up)
-            good = np.isfinite(x) & np.isfinite(y) & (y > 0 if log_y else True) & (x > 0 if log_x else True)
-            if good.any():
-                drawn.setdefault(place, []).append((line, x[good], y[good], good))
-    if not drawn:
+def _drawings(grid: Grid) -> Iterator[tuple[str, Drawing | None]]:
+    for draw in FIGURES:
+        yield draw.__name__, draw(grid)
+    recording = [curve for curve in curves.all_curves(grid) if curve.cell.runs[0].recorded.keys() - {CLOCK}]
+    for number, curve in enumerate(recording, 1):
+        yield f"recorded_{number}", recorded_values(grid, curve)
+
+
+def _accuracy(grid: Grid) -> Quantity:
+    return Quantity("test accuracy (%)", lambda run: run.accuracy_percent(grid.metric))
+
+
+def _time(grid: Grid) -> Quantity:
+    return Quantity(f"{CLOCKS[grid.clock]} (s)", lambda run: run.seconds(grid.clock))
+
+
+def _time_caption(grid: Grid) -> str:
+    text = table.clock_description(grid)
+    if grid.clock == "measured" and any(run.oversubscribed for run in grid.runs):
+        text += " Some runs had more ranks than cores, so their times are unreliable."
+    return text
+
+
+def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
+    """Draws the accuracy, or the loss if the task has no classes."""
+    if grid.has_accuracy:
+        title, up, caption = "Accuracy", _accuracy(grid), f"Accuracy of the {METRICS[grid.metric]}."
+    else:
+        is_negative = any((run.rows["loss_of_average"] < 0).any() for run in grid.runs)  # as a log-likelihood may be
+        up = Quantity("loss", lambda run: run.rows["loss_of_average"], log=not is_negative)
+        title, caption = "Loss", "Loss of the averaged model."
+    lines = curves.all_curves(grid)
+    figure = curves.draw(lines, across, up)
+    if figure is None:
         return None
-    names = len({line.label for lines in drawn.values() for line, *_ in lines})
-    figure, axes, columns = panels(len(drawn), x_label, height=max(2.4, 1.3 * names * NAME_HEIGHT), sharey=True)
-    for number, (axis, ((skew, workers), lines)) in enumerate(zip(axes, drawn.items())):
-        for line, x, y, good in lines:
-            if band is not None:
-                workers = np.concatenate([band(case.run)[: len(good)][good] for case in line.cases], axis=1)
-                axis.fill_between(
-                    x, workers.min(axis=1), workers.max(axis=1), color=line.look["color"], alpha=0.13, linewidth=0
-                )
-            axis.plot(x, y, **line.look)
-            if line.diverged:
-                axis.plot(x[-1], y[-1], marker="x", markersize=9, markeredgewidth=2, color=line.look["color"])
-        axis.set_title(skew + (f"\n{workers} workers" if len({n for _, n in drawn}) > 1 else ""))
-        if number % columns == 0:
-            axis.set_ylabel(y_label)
-    is_negative = any(y.min() < 0 for lines in drawn.values() for _, _, y, _ in lines)
-    for name, log in (("x", log_x), ("y", log_y)):
-        axes[0].set(
-            **{f"{name}scale": "log"} if log else {f"{name}lim": (None if name == "y" and is_negative else 0, None)}
-        )
-        if log:
-            log_ticks(getattr(axes[0], f"{name}axis"))
-    if not log_x:
-        axes[0].xaxis.set_major_locator(ticker.MaxNLocator(4, integer=across is _epoch))
-    ends = {}
-    for number, (axis, lines) in enumerate(zip(axes, drawn.values())):
-        ends = {label: (None, *end[1:]) for label, end in ends.items()}
-        ends.update(
-            (line.label, (x[-1], y[-1], line.label + (" ×" if line.diverged else ""), line.look))
-            for line, x, y, _ in lines
-        )
-        if (number + 1) % columns == 0 or number == len(drawn) - 1:
-            name_lines(axis, list(ends.values()))
-            ends = {}
-    return figure
+    return Drawing(figure, f"{title} against {name}", f"{caption} {curves.legend_text(lines)} {remark}".strip())
 
 
-def _epoch(run):
-    return run.rows["epoch"]
+def by_epochs(grid: Grid) -> Drawing | None:
+    """The learning curves."""
+    return _progress(grid, EPOCHS, "epochs")
 
 
-def _accuracy_against(grid, title, across, x_label, caption, **more):
-    metric = result_table.METRICS[grid.metric]
-    figure = _curves(
-        grid, across, lambda run: run.accuracy_percent(grid.metric), x_label, f"accuracy, {metric} (%)", **more
-    )
-    return figure and (figure, f"Accuracy against {title}", f"Test accuracy of the {metric} against {caption}")
+def by_bytes(grid: Grid) -> Drawing | None:
+    """The learning curves against the payload."""
+    return _progress(grid, PAYLOAD, "bytes", "Bytes are the payload on a worker's edges, as the mean over workers.")
 
 
-def accuracy_against_epochs(grid):
-    if grid.metric == "average":
-        return _accuracy_against(grid, "epochs", _epoch, "epochs", "epochs.")
-    return _accuracy_against(
-        grid,
-        "epochs",
-        _epoch,
-        "epochs",
-        "epochs; band = lowest to highest worker.",
-        band=lambda run: run.accuracy_of_workers(grid.metric),
-    )
+def by_time(grid: Grid) -> Drawing | None:
+    """The learning curves against the grid's clock."""
+    return _progress(grid, _time(grid), "time", _time_caption(grid))
 
 
-def accuracy_against_payload(grid):
-    return _accuracy_against(
-        grid,
-        "bytes",
-        lambda run: run.payload_per_worker() / 1e6,
-        "payload sent per worker (MB)",
-        "the payload sent per worker (mean over workers; every directed edge counts, regardless of placement).",
-        log_x=True,
-    )
+def _distance_beyond_rounding(run: Run) -> np.ndarray:
+    rounding = ROUNDING_OF_DOUBLE if run.config["model"] in DOUBLE_MODELS else ROUNDING_OF_FLOAT
+    distance = run.rows["consensus_distance"]
+    return np.where((distance > rounding) & (run.rows["step"] > 0), distance, 0)
 
 
-def accuracy_against_seconds(grid):
-    return _accuracy_against(
-        grid, "time", lambda run: run.seconds(grid.clock), f"{result_table.CLOCKS[grid.clock]} (s)", _time_caption(grid)
-    )
-
-
-def _time_caption(grid):
-    if grid.clock == "virtual":
-        return "the slowest worker's virtual time."
-    unreliable = any(case.run is not None and case.run.oversubscribed for case in grid.cases)
-    return "wall time without evaluation." + (
-        " Some runs had more ranks than cores, so their times are unreliable." if unreliable else ""
-    )
-
-
-def _loss_against(grid, title, across, x_label, **more):
-    """For tasks without classes only. The axis is logarithmic unless a loss is negative, as a log-likelihood may be."""
-    if not grid.without_classes():
+def consensus(grid: Grid) -> Drawing | None:
+    """How far the workers' models are apart. Mere rounding is left out, as it would stretch the axis over decades."""
+    lines = curves.all_curves(grid)
+    figure = curves.draw(lines, EPOCHS, Quantity("consensus distance", _distance_beyond_rounding, log=True))
+    if figure is None:
         return None
-    is_negative = any((case.run.rows["loss_of_average"] < 0).any() for case in grid.cases if case.run)
-    figure = _curves(
-        grid,
-        across,
-        lambda run: run.rows["loss_of_average"],
-        x_label,
-        "loss of the averaged model",
-        log_y=not is_negative,
-        **more,
-    )
-    return figure and (figure, f"Loss against {title}", "Loss of the averaged model.")
+    caption = f"Root mean square distance of the workers' parameters from their mean. {curves.legend_text(lines)}"
+    apart = {curve.name for curve in lines if any(_distance_beyond_rounding(run).any() for run in curve.cell.runs)}
+    identical = sorted({curve.name for curve in lines} - apart)
+    if identical:
+        caption += f" Not drawn, because the models agree up to rounding: {'; '.join(identical)}."
+    return Drawing(figure, "Consensus distance", caption)
 
 
-def loss_against_epochs(grid):
-    return _loss_against(grid, "epochs", _epoch, "epochs")
+def _finished_curves(grid: Grid) -> list[Curve]:
+    return [curve for curve in curves.all_curves(grid) if curve.cell.finished]
 
 
-def loss_against_payload(grid):
-    return _loss_against(
-        grid, "bytes", lambda run: run.payload_per_worker() / 1e6, "payload sent per worker (MB)", log_x=True
-    )
+def _draw_over_seeds(panel: plt.Axes, x: list[float], seeds: list[list[float]], look: dict) -> None:
+    """Draws the mean at each x, and whiskers from the lowest to the highest seed."""
+    panel.plot(x, [np.mean(values) for values in seeds], **look)
+    for position, values in zip(x, seeds):
+        if len(values) > 1:
+            panel.plot([position] * 2, [min(values), max(values)], color=look["color"], marker="_", linewidth=1)
 
 
-def consensus_against_epochs(grid):
-    figure = _curves(
-        grid, _epoch, lambda run: run.rows["consensus_distance"], "epochs", "consensus distance", log_y=True
-    )
-    distances = {}
-    for line in (line for lines in lines_by_place(grid).values() for line in lines):
-        distances.setdefault(line.label, []).extend(case.run.rows["consensus_distance"].max() for case in line.cases)
-    zero = sorted(label for label, highest in distances.items() if not any(highest))
-    caption = "Root mean square distance of the workers' parameters to their mean."
-    return figure and (
-        figure,
-        "Consensus distance",
-        caption + (f" Exactly zero, not drawn: {', '.join(zero)}." if zero else ""),
-    )
-
-
-def accuracy_against_skew(grid):
-    """Draws one column per skew. The series are offset so that their ranges do not overlap."""
-    places = lines_by_place(grid)
-    if len({skew for skew, _ in places}) < 2 or len({workers for _, workers in places}) != 1:
+def by_skew(grid: Grid) -> Drawing | None:
+    """The last accuracy at each skew, with the spread over seeds and the spread over workers drawn apart."""
+    lines = [curve for curve in _finished_curves(grid) if np.isfinite(curve.cell.accuracies(grid.metric)).all()]
+    if len({curve.skew for curve in lines}) < 2 or len({curve.workers for curve in lines}) > 1:
         return None
-    skews = [skew for skew, _ in places]
-    present = [row for row in grid.rows if any(line.row == row for lines in places.values() for line in lines)]
-    width = max(1, 3 / len(skews), 0.2 + 0.07 * len(present), 0.07 * max(map(len, skews)))  # inches
-    figure, (axis,), _ = panels(1, width=len(skews) * width, height=max(2.5, 1.3 * len(present) * NAME_HEIGHT))
-    ends = []
-    for place, row in enumerate(present):
-        dots = []  # column, mean, lowest and highest worker
-        for column, line in (
-            (column, line) for column, lines in enumerate(places.values()) for line in lines if line.row == row
-        ):
-            if workers := [case.run.accuracy_of_workers(grid.metric)[-1] for case in line.finished]:
-                dots.append(
-                    (
-                        column,
-                        np.mean([case.numbers(grid.metric) for case in line.finished]),
-                        np.min(workers),
-                        np.max(workers),
-                    )
-                )
-                label, look = line.label, line.look
-        dots = [dot for dot in dots if np.isfinite(dot).all()]
-        if not dots:
-            continue
-        columns, mean, low, high = np.transpose(dots)
-        x = columns + 0.5 / len(present) * (place - (len(present) - 1) / 2)
-        axis.vlines(x, low, high, color=look["color"], alpha=0.55, linewidth=2.5)
-        axis.plot(x, mean, **{**look, "linestyle": "none"})
-        for i in range(len(x) - 1):
-            apart = columns[i + 1] - columns[i] > 1  # the line spans a skew without a value
-            axis.plot(
-                x[i : i + 2],
-                mean[i : i + 2],
-                color=look["color"],
-                linestyle=look["linestyle"],
-                linewidth=0.9,
-                alpha=0.4 if apart else 1,
-            )
-        ends.append((x[-1], mean[-1], label, look))
-    if not ends:
-        plt.close(figure)
+    by_name = defaultdict(list)
+    for curve in lines:
+        by_name[curve.name].append(curve)
+
+    column_width = max(5.4 / len(grid.skews), 0.12 * len(by_name), 0.08 * max(map(len, grid.skews)))
+    figure, (panel,), _ = figure_style.panels(1, width=len(grid.skews) * column_width)
+    for place, members in enumerate(by_name.values()):
+        offset = 0.75 * ((place + 0.5) / len(by_name) - 0.5)  # side by side, so that no bar hides another
+        x = [grid.skews.index(curve.skew) + offset for curve in members]
+        look = {**members[0].look, "linestyle": "none", "markersize": 5}
+        for position, curve in zip(x, members):
+            workers = [run.accuracy_of_workers(grid.metric)[-1] for run in curve.cell.finished]
+            worst, best = np.mean([(values.min(), values.max()) for values in workers], axis=0)
+            panel.vlines(position, worst, best, color=look["color"], alpha=0.25, linewidth=8)
+        _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], look)
+
+    panel.set_xticks(range(len(grid.skews)), [_skew_tick(grid, skew) for skew in grid.skews])
+    panel.set(xlim=(-0.5, len(grid.skews) - 0.5), ylim=(0, None), ylabel=_accuracy(grid).label)
+    panel.grid(axis="x", visible=False)
+    for column in range(1, len(grid.skews)):
+        panel.axvline(column - 0.5, color=QUIET, linewidth=0.6)
+    figure_style.legend_below(
+        figure, {curve.name: {**curve.look, "linestyle": "none", "markersize": 5} for curve in lines}
+    )
+
+    caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. "
+    if any(len(curve.cell.finished) > 1 for curve in lines):
+        caption += "Whiskers span the lowest to the highest seed. Pale bars span the worst to the best worker, "
+        caption += "each as the mean over seeds. "
+    else:
+        caption += "One seed. Pale bars span the worst to the best worker. "
+    caption += (
+        "Label skew is the total variation distance of a worker's classes from those of all, as the mean over workers. "
+        "Diverged and unfinished runs are not drawn."
+    )
+    return Drawing(figure, "Accuracy against skew", caption)
+
+
+def _skew_tick(grid: Grid, skew: str) -> str:
+    measured = grid.label_skew(skew)
+    return skew if measured is None else f"{skew}\nlabel skew {measured:.2f}"
+
+
+def by_workers(grid: Grid) -> Drawing | None:
+    """The last accuracy and the total time against the number of workers, with a column of panels for each skew."""
+    lines = _finished_curves(grid)
+    series = defaultdict(list)
+    for curve in lines:
+        series[curve.skew, curve.name].append(curve)
+    if all(len(members) < 2 for members in series.values()):
         return None
-    measured = [grid.label_skew(skew) for skew in skews]
-    axis.set_xticks(
-        range(len(skews)),
-        [skew + (f"\n{value:.2f}" if value is not None else "") for skew, value in zip(skews, measured)],
+
+    quantities = [_accuracy(grid), _time(grid)] if grid.has_accuracy else [_time(grid)]
+    columns = len(grid.skews)
+    figure, panels, _ = figure_style.panels(len(quantities) * columns, "workers", columns, height=1.9, sharey="row")
+    for row, quantity in enumerate(quantities):
+        for (skew, _), members in series.items():
+            panel = panels[row * columns + grid.skews.index(skew)]
+            seeds = [[quantity.values(run)[-1] for run in curve.cell.finished] for curve in members]
+            _draw_over_seeds(panel, [curve.workers for curve in members], seeds, members[0].look)
+            panel.set(title=skew, xscale="log")
+        panels[row * columns].set(ylabel=quantity.label, ylim=(0, None))
+    figure_style.fixed_ticks(panels[0].xaxis, sorted({curve.workers for curve in lines}))
+    curves.add_legend(figure, lines)
+    caption = (
+        f"The {METRICS[grid.metric]} at the last evaluation. Whiskers span the lowest to the highest seed. "
+        f"Diverged and unfinished runs are not drawn. {_time_caption(grid)}"
     )
-    axis.set_xlim(-0.45, len(skews) - 0.55)
-    axis.set_ylim(bottom=0)
-    axis.grid(axis="x", visible=False)
-    axis.set(xlabel="split, and its label skew (0 to 1)", ylabel="test accuracy (%)")
-    name_lines(axis, ends)
-    return (
-        figure,
-        "Accuracy against skew",
-        (
-            f"Last evaluation: dot = {result_table.METRICS[grid.metric]}, bar = range of the workers. Below each skew is the distance of a "
-            "worker's class distribution from the global one (total variation, mean over workers; 0 = identical, near 1 = disjoint classes). "
-            "A pale line spans a skew without a value. Diverged and unfinished runs are not drawn."
-        ),
-    )
+    return Drawing(figure, "Scaling with the number of workers", caption)
 
 
-def class_histograms(grid):
-    """Draws one heat map per skew, from the first case that has a histogram."""
-    shown = {}
-    for case in grid.cases:
-        if case.run is not None and case.run.class_histogram is not None:
-            shown.setdefault(case.options.get("skew"), case.run.class_histogram)
-    if not shown:
+def by_ranks(grid: Grid) -> Drawing | None:
+    """Speed-up and efficiency, with a row of panels for each kind of scaling."""
+    kinds = defaultdict(list)
+    for series in speed_up.all_series(grid):
+        kinds[series.kind].append(series)
+    if not kinds:
         return None
-    figure, axes, columns = panels(
-        len(shown), "class", height=2.4, sharey=len({held.shape for held in shown.values()}) == 1
-    )
-    most = max(held.max() for held in shown.values())
-    for number, (axis, skew) in enumerate(zip(axes, (skew for skew in grid.skews if skew in shown))):
-        image = axis.imshow(shown[skew], cmap="Blues", vmin=0, vmax=most, aspect="auto", interpolation="nearest")
-        axis.set_title(skew)
-        axis.grid(visible=False)
-        axis.xaxis.set_major_locator(ticker.MaxNLocator(5, integer=True))
-        axis.yaxis.set_major_locator(ticker.MaxNLocator(6, integer=True))
-        if number % columns == 0:
-            axis.set_ylabel("worker")
-    figure.colorbar(image, ax=axes, label="training samples", pad=0.02, fraction=0.1 / columns).outline.set_visible(
-        False
-    )
-    return figure, "Classes per worker", "Training samples of each class that a worker holds."
+    points = [point for members in kinds.values() for series in members for point in series.points]
+    counts = sorted({point.ranks for point in points})
+
+    figure, panels, _ = figure_style.panels(2 * len(kinds), "ranks", columns=2, gap=0.7)
+    for left, right, (kind, members) in zip(panels[::2], panels[1::2], kinds.items()):
+        ends = []
+        for series, look in zip(members, figure_style.distinct_looks(len(members))):
+            _draw_scaling(left, right, series, look)
+            ends.append((None, series.efficiency(series.points[-1]), series.name, look))
+        left.set(title=f"{kind} scaling", ylabel="speed-up", xscale="log", yscale="log")
+        right.set(ylabel="efficiency (%)", ylim=(0, 1.05 * right.get_ylim()[1]))
+        figure_style.fixed_ticks(left.xaxis, counts)
+        figure_style.fixed_ticks(left.yaxis, [count / counts[0] for count in counts])
+        figure_style.name_lines(right, ends)
+
+    sentences = [speed_up.DEFINITION, "Thin grey lines show perfect scaling."]
+    sentences += [f"{kind.capitalize()} scaling: {speed_up.KINDS[kind]}." for kind in kinds]
+    if any(point.oversubscribed for point in points):
+        sentences.append("Hollow markers: more ranks than cores, so the times are unreliable.")
+    return Drawing(figure, "Speed-up by ranks", " ".join(sentences))
 
 
-def scaling(grid):
-    """Draws training time and accuracy against the number of workers, if it varies, with one row of panels per skew."""
-    series = {}  # {skew: {label: (look, {workers: (seconds, accuracy)})}}
-    for (skew, workers), lines in lines_by_place(grid).items():
-        for line in lines:
-            if line.finished and workers > 0:
-                points = series.setdefault(skew, {}).setdefault(line.label, (line.look, {}))[1]
-                points[workers] = [
-                    np.mean([value(case) for case in line.finished])
-                    for value in (lambda case: case.run.seconds(grid.clock)[-1], lambda case: case.numbers(grid.metric))
-                ]
-    if not any(len(points) > 1 for lines in series.values() for _, points in lines.values()):
+def _draw_scaling(left: plt.Axes, right: plt.Axes, series: speed_up.Scaling, look: dict) -> None:
+    ranks = np.array([point.ranks for point in series.points])
+    left.plot(ranks, ranks / ranks[0], color=QUIET, linewidth=0.7)
+    right.axhline(100, color=QUIET, linewidth=0.7)
+    for panel, value in ((left, series.speed_up), (right, series.efficiency)):
+        panel.plot(ranks, [value(point) for point in series.points], **look)
+        for point in series.points:
+            if point.oversubscribed:
+                panel.plot(point.ranks, value(point), **{**look, "markersize": 6, "markerfacecolor": "white"})
+
+
+def classes(grid: Grid) -> Drawing | None:
+    """A heat map for each skew, from its run with the most workers."""
+    histograms = {}
+    for curve in reversed(curves.all_curves(grid)):
+        if curve.cell.runs[0].class_histogram is not None:
+            histograms.setdefault(curve.skew, curve.cell.runs[0].class_histogram)
+    if not histograms:
         return None
-    counts = sorted({workers for lines in series.values() for _, points in lines.values() for workers in points})
-    height = max(2.4, 1.3 * max(map(len, series.values())) * NAME_HEIGHT)
-    figure, axes, _ = panels(2 * len(series), "workers", columns=2, height=height, gap=0.6, sharey="col")
-    for left, right, (skew, lines) in zip(axes[::2], axes[1::2], series.items()):
-        for look, points in lines.values():
-            seconds, accuracy = np.transpose(
-                [points.get(workers, (np.nan, np.nan)) for workers in counts]
-            )  # a gap, not a line across it
-            left.plot(counts, seconds, **look)
-            right.plot(counts, accuracy, **look)  # next to the labels, because these lines differ most
-        for axis, label in (
-            (left, f"{result_table.CLOCKS[grid.clock]} (s)"),
-            (right, f"accuracy, {result_table.METRICS[grid.metric]} (%)"),
-        ):
-            axis.set(title=skew, ylabel=label, xscale="log", ylim=(0, None))
-            fixed_ticks(axis.xaxis, counts)
-            axis.yaxis.set_major_locator(ticker.MaxNLocator(5))
-    for right, lines in zip(axes[1::2], series.values()):
-        name_lines(
-            right, [(max(points), points[max(points)][1], label, look) for label, (look, points) in lines.items()]
-        )
-    return (
-        figure,
-        "Scaling",
-        (
-            f"Total training time and accuracy ({result_table.METRICS[grid.metric]}) at the last evaluation, against the number of workers; "
-            f"diverged and unfinished runs are not drawn. Time is {_time_caption(grid)}"
-        ),
-    )
+    skews = [skew for skew in grid.skews if skew in histograms]
+    most = max(histogram.max() for histogram in histograms.values())
+
+    figure, panels, columns = figure_style.panels(len(skews), "class", width=2.4, gap=0.45)
+    for panel, skew in zip(panels, skews):
+        image = panel.imshow(histograms[skew], cmap="Blues", vmin=0, vmax=most, aspect="auto", interpolation="nearest")
+        panel.set_title(skew)
+        panel.grid(visible=False)
+        panel.xaxis.set_major_locator(ticker.MaxNLocator(10, integer=True))
+        panel.yaxis.set_major_locator(ticker.MaxNLocator(6, integer=True, steps=[1, 2, 4, 8]))
+    for panel in panels[::columns]:
+        panel.set_ylabel("worker")
+    scale = figure.colorbar(image, ax=panels, label="training samples", pad=0.02, fraction=0.1 / columns)
+    scale.outline.set_visible(False)
+    return Drawing(figure, "Classes per worker", "Training samples of each class that a worker holds, for one seed.")
 
 
-FIGURES = {
-    "accuracy_against_skew": accuracy_against_skew,
-    "accuracy_against_epochs": accuracy_against_epochs,
-    "accuracy_against_payload": accuracy_against_payload,
-    "accuracy_against_seconds": accuracy_against_seconds,
-    "loss_against_epochs": loss_against_epochs,
-    "loss_against_payload": loss_against_payload,
-    "consensus_against_epochs": consensus_against_epochs,
-    "scaling": scaling,
-    "speed_up": speed_up_figure.figure,
-    "class_histograms": class_histograms,
-}
+def recorded_values(grid: Grid, curve: Curve) -> Drawing:
+    """The first seed of a curve, with a panel for each value that its algorithm recorded and for the bytes sent."""
+    run = curve.cell.runs[0]
+    shown = {run.descriptions[name]: values for name, values in run.recorded.items() if name != CLOCK}
+    if run.payload_up_and_down() is None:
+        shown["payload sent by a worker (MB)"] = run.rows["payload_bytes"] / 1e6
+    else:
+        up, down = np.hsplit(run.payload_up_and_down() / 1e6, 2)
+        shown["payload up, from a worker to the centre (MB)"] = up
+        shown["payload down, from the centre to a worker (MB)"] = down
+
+    across = _time(grid) if grid.clock == "virtual" else EPOCHS
+    x = across.values(run)
+    figure, panels, _ = figure_style.panels(len(shown), across.label, height=1.7, gap=0.65)
+    for panel, (description, values) in zip(panels, shown.items()):
+        if np.ptp(values, axis=1).any():
+            panel.plot(x, values, color=curve.look["color"], linewidth=0.6, alpha=0.5)
+        panel.plot(x, values.mean(axis=1), **curve.look)
+        panel.set_title(textwrap.fill(description, 36), fontsize=9, fontweight="normal")
+        panel.xaxis.set_major_locator(ticker.MaxNLocator(4))
+        if not (values < 0).any():
+            panel.set_ylim(bottom=0)
+    caption = "What the algorithm recorded. The thick line is the mean; thin lines show the workers if they differ."
+    return Drawing(figure, f"{curve.name} at {curve.skew}, seed {run.config['seed']}", caption)
+
+
+# In the order of the report. A function's name is that of its files.
+FIGURES = (by_epochs, by_skew, by_bytes, by_time, consensus, by_workers, by_ranks, classes)

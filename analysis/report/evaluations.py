@@ -1,45 +1,40 @@
 """Writes runs as CSV, with one row per run and evaluation. metrics.md describes the columns.
 
-As a program it serves skewbench.read: it takes NUL-separated paths on stdin, prints the CSV, and names skipped files on stderr.
+As a program it serves skewbench.read: it takes NUL-separated paths on stdin, and prints the CSV.
 """
+
+from __future__ import annotations
 
 import csv
 import os
 import sys
+from pathlib import Path
 
 from skewbench.analysis.runs import results_file, sweep_cases
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE
+from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 
 
-def write_csv(cases, path):
-    """Writes the Outcomes that have a run. `path` may be a file descriptor."""
-    options = sorted({key for case in cases for key in case.options} - NOT_PART_OF_A_CASE)
-    recorded = sorted({name for case in cases if case.run for name in case.run.recorded} - {results_file.CLOCK})
+def rows_of(case: Outcome) -> list[dict]:
+    """Returns a row for each evaluation of a case. Values of workers or ranks are averaged."""
+    run = case.run
+    columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
+    columns["accuracy_worst"] = run.accuracy_percent("worst") / 100
+    columns["seconds_training"] = run.seconds()
+    columns |= {name: values.mean(axis=1) for name, values in sorted(run.recorded.items())}
+    columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
+    options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
+    identity = {"case": case.case, "state": case.state, **options}
+    return [identity | dict(zip(columns, numbers)) for numbers in zip(*columns.values())]
+
+
+def write_csv(cases: list[Outcome], path: Path | int) -> None:
+    """Writes the evaluations of all cases that have a run. `path` may be a file descriptor."""
+    rows = [row for case in cases if case.run is not None for row in rows_of(case)]
+    names = dict.fromkeys(name for row in rows for name in row)
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
-        writer = csv.writer(file)
-        writer.writerow(
-            [
-                "case",
-                "state",
-                *options,
-                *results_file.COLUMNS,
-                "accuracy_worst",
-                "seconds_training",
-                results_file.CLOCK,
-                *recorded,
-            ]
-        )
-        for case in cases:
-            if case.run is None:
-                continue
-            columns = [values if values.ndim == 1 else values.mean(axis=1) for values in case.run.rows.values()]
-            columns += [case.run.accuracy_percent("worst") / 100, case.run.seconds(), case.run.seconds("virtual")]
-            columns += [
-                case.run.recorded[name].mean(axis=1) if name in case.run.recorded else [""] * case.run.evaluations
-                for name in recorded
-            ]
-            which = [case.case, case.state, *(case.options.get(key, "") for key in options)]
-            writer.writerows([*which, *numbers] for numbers in zip(*columns))
+        writer = csv.DictWriter(file, list(names))
+        writer.writeheader()
+        writer.writerows(rows)
 
 
 def main():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import csv
 import io
 import itertools
@@ -53,7 +54,7 @@ ASCII = {"±": "+-", "×": "x", "·": ".", "−": "-", "→": "->", "↑": "^", 
 class Block:
     """A table. Its first `labels` columns name a row and are set flush left; the others are set flush right.
 
-    In HTML and LaTeX, neighbouring headers of the form `group: name` share a heading.
+    Neighbouring headers of the form `group: name` share a heading, except in Markdown and CSV.
     """
 
     title: str
@@ -114,11 +115,26 @@ def hanging(head: str, text: str, width: int = WIDTH) -> list[str]:
 
 def as_text(block: Block, width: int = WIDTH) -> str:
     """Returns plain text. A table wider than `width` is cut into parts, each of which repeats the labels."""
-    parts = [_text_part(part) for part in _cut(block, width)]
+    parts = []
+    for heading, group in _by_group(block):
+        for part in _cut(group, width):
+            parts.append(heading + _text_part(part))
     if block.title:
         parts.insert(0, wrap(block.title, width=width))
     notes = [wrap(note, "- ", width) for note in block.notes]
     return "\n".join(["\n\n".join(parts), *notes])
+
+
+def _by_group(block: Block) -> list[tuple[str, Block]]:
+    """Returns a heading and a table for each group of columns."""
+    if not block.groups():
+        return [("", block)]
+    columns = collections.defaultdict(list)
+    for column in range(block.labels, len(block.header)):
+        group = str(block.header[column]).rpartition(": ")[0]
+        columns[f"{group}:\n" if group else ""].append(column)
+    plain = Block("", block.names(), block.rows, block.labels)
+    return [(heading, _select(plain, members)) for heading, members in columns.items()]
 
 
 def _cut(block: Block, width: int) -> list[Block]:
@@ -132,7 +148,7 @@ def _cut(block: Block, width: int) -> list[Block]:
         if parts[-1] and sum(widths[other] for other in [*parts[-1], column]) > room:
             parts.append([])
         parts[-1].append(column)
-    return [_select(block, [*range(block.labels), *part]) for part in parts]
+    return [_select(block, part) for part in parts]
 
 
 def _numbered(block: Block) -> Block:
@@ -146,7 +162,9 @@ def _numbered(block: Block) -> Block:
 
 
 def _select(block: Block, columns: list[int]) -> Block:
-    header, *rows = ([row[column] for column in columns] for row in [block.header, *block.rows])
+    """Returns the labels and the given other columns."""
+    kept = [*range(block.labels), *columns]
+    header, *rows = ([row[column] for column in kept] for row in [block.header, *block.rows])
     return Block("", header, rows, block.labels)
 
 

@@ -1,70 +1,62 @@
-"""Prints the table of a sweep or of any runs, draws figures, writes a CSV and one self-contained report.html.
+"""Writes the report of a sweep: its figures, a CSV of all evaluations, and one self-contained HTML page."""
 
-    build/venv/bin/python -m skewbench.analysis.report.report --sweep jobs/sweeps/first.toml [--target 80] [--last 2] [--metric average] [--clock virtual]
-    build/venv/bin/python -m skewbench.analysis.report.report --runs a.h5 b.h5 folder --out results/comparison
+from __future__ import annotations
 
-The report of an incomplete sweep covers the available results and lists the missing ones.
-"""
+import re
+from pathlib import Path
 
-import argparse
-import signal
-import sys
+from skewbench.analysis.figures import figure_style, figures
+from skewbench.analysis.report import evaluations, layout, table
+from skewbench.analysis.report.result_table import METRICS, Grid, bytes_text, seconds_text
+from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.sweep_cases import SweepResults
 
-from skewbench import Error
-from skewbench.analysis.figures import figures
-from skewbench.analysis.report import evaluations, layout, report_html, result_table, summary, table
+PIXELS_PER_POINT = 1.6  # the same for all figures, so that their font sizes match
+PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
 
 
-def main(arguments=None):
-    parser = argparse.ArgumentParser(prog="analysis.report", description=__doc__.splitlines()[0])
-    table.add_arguments(parser)
-    parser.add_argument(
-        "--out", default="results/comparison", metavar="FOLDER", help="output folder for --runs; sweeps use their own"
+def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
+    """Writes figures/, evaluations.csv and report.html into `folder`. The page shows the tables `blocks`."""
+    drawings = figures.draw_figures(grid, folder / "figures")
+    evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
+    page = layout.fill_template(
+        "report.html",
+        sweep=sweep,
+        heading=[*table.heading(sweep, grid), table.clock_description(grid)],
+        summary=table.summary(grid),
+        blocks=blocks,
+        drawings=drawings,
+        images={name: _inline_svg(folder / "figures" / f"{name}.svg") for name in drawings},
+        facts=_facts,
     )
-    options = parser.parse_args(arguments)
-    try:
-        sweep = table.load(options, options.out)
-        report(sweep, options.target, options.last, options.metric, options.clock)
-    except Error as error:
-        print(f"report: {error}", file=sys.stderr)
-        return 1
-    except OSError as error:
-        print(f"report: cannot write the report of {sweep.name}: {error}", file=sys.stderr)
-        return 1
-    return 0
+    (folder / "report.html").write_text(page, encoding="utf-8", errors="replace")
 
 
-def report(sweep, target=None, last=1, metric="mean", clock=None):
-    """Prints the table, then draws and writes into the sweep's folder."""
-    grid = result_table.Grid(sweep.cases, metric, clock)
-    paragraph = summary.summary(grid)
-    if sweep.brief and sweep.cases and not grid.without_classes():
-        heading, _ = table.heading(sweep, ("dataset", "model", "workers", "epochs", "batch", "lr"))
-        parts = [
-            f"\n{layout.wrap(heading)}\n{layout.wrap(sweep.brief)}",
-            layout.as_text(table.brief_block(sweep, grid, last)),
-            layout.wrap(summary.summary(grid, brief=True)),
-        ]
-    else:
-        parts = [
-            table.heading_text(sweep),
-            *map(layout.as_text, table.sweep_blocks(sweep, grid, target, last)),
-            layout.wrap(paragraph),
-        ]
-    print("\n\n".join(parts), end="\n\n", flush=True)
-    drawn = figures.draw_figures(grid, sweep.folder / "figures")
-    page = sweep.folder / "report.html"
-    text = report_html.page(sweep, grid, table.sweep_blocks(sweep, grid, target, last, wide=True), paragraph, drawn)
-    page.write_text(text, encoding="utf-8", errors="surrogateescape")
-    evaluations.write_csv(sweep.cases, sweep.folder / "evaluations.csv")
-    if drawn:
-        print(f"figure:  {drawn[0].svg.with_suffix('.png')} (also .svg, .pdf)")
-    print(f"numbers: {sweep.folder / 'evaluations.csv'}")
-    print(f"report:  {page}")
-    if sweep.next:
-        print(f"next:    {sweep.next}")
+def _inline_svg(path: Path) -> str:
+    """Returns an SVG file as an element of the page: without outer references, and in the page's colours."""
+    text = path.read_text(encoding="utf-8")
+    box, width = re.search(r'viewBox="(\S+ \S+ (\S+) \S+)"', text).groups()
+    body = text.partition("</metadata>")[2].replace("xlink:href", "href")
+    body = re.sub(r'(\bid="|href="#|url\(#)', rf"\g<1>{path.stem}-", body)  # ids must be unique in the page
+    body = body.replace("fill: #ffffff", "fill: var(--paper)")
+    body = body.replace(figure_style.INK, "var(--ink)").replace(figure_style.QUIET, "var(--quiet)")
+    return f'<svg viewBox="{box}" style="--width: {float(width) * PIXELS_PER_POINT:.0f}px" role="img">{body}'
 
 
-if __name__ == "__main__":
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit quietly under `| head`
-    sys.exit(main())
+def _facts(case: Outcome) -> dict[str, str]:
+    """Returns the details of one case, by name."""
+    facts = {"reason": case.reason}
+    run = case.run
+    if run is None:
+        return facts
+    facts |= {"file": run.path.name, "started": run.started, "ended": run.ended}
+    if run.evaluations:
+        facts |= {name: f"{run.accuracy_percent(metric)[-1]:.2f} %" for metric, name in METRICS.items()}
+        facts["payload per worker"] = bytes_text(run.payload_per_worker()[-1])
+        facts["wire bytes per worker"] = bytes_text(run.rows["wire_bytes"][-1].mean())
+        facts["training time"] = seconds_text(run.seconds()[-1])
+        facts["virtual time"] = seconds_text(run.seconds("virtual")[-1])
+        for phase in PHASES:
+            facts[f"{phase}, slowest rank"] = seconds_text(run.rows[f"seconds_{phase}"][-1].max())
+    facts |= run.topology | run.model | run.environment
+    return {name: text for name, text in facts.items() if not text.startswith("nan")}  # what was not measured

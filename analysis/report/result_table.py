@@ -1,227 +1,226 @@
-"""A sweep's cases, and the cells of its table: one row per set of options, one column per skew, seeds within a cell."""
+"""Arranges the cases of a sweep in a grid: a row for each set of options, a column for each skew, seeds in a cell."""
 
-from __future__ import annotations  # Python 3.9
+from __future__ import annotations
 
 import math
-import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 import numpy as np
 
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES
+from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
+from skewbench.analysis.runs.outcome import same_value as same  # noqa: F401
+from skewbench.analysis.runs.outcome import task_name as task_name
+from skewbench.analysis.runs.results_file import Run
 
-ROW_OPTIONS = ("algorithm", "norm", "topology")
 METRICS = {"mean": "mean worker", "worst": "worst worker", "average": "averaged model", "top5": "mean worker's top 5"}
 CLOCKS = {"measured": "training time", "virtual": "virtual time"}
-OWN_CLOCK = re.compile(
-    r"/(sample-time|latency|bandwidth|stream)="
-)  # matches case strings that configure the virtual clock
+CLOCK_OPTIONS = ("sample-time", "latency", "bandwidth", "stream")  # they define the virtual clock
+MAIN_OPTIONS = ("algorithm", "norm", "topology")
 
 
 @dataclass
 class Cell:
-    """The cases, one per seed, that share a row and a column."""
+    """The cases that differ only in their seed."""
 
-    cases: list
+    cases: list[Outcome]
 
     @property
-    def skew(self):
-        return self.cases[0].options.get("skew", "")
+    def runs(self) -> list[Run]:
+        """The runs that have an evaluation, finished or not."""
+        return [case.run for case in self.cases if case.run is not None and case.run.evaluations > 0]
 
-    def accuracy(self, metric, last=1):
-        """Returns the accuracy of each finished case that did not diverge."""
-        return [case.numbers(metric, last) for case in self.cases if case.finished and case.state != "DIVERGED"]
+    @property
+    def diverged(self) -> int:
+        """The number of seeds that diverged."""
+        return sum(case.state == "DIVERGED" for case in self.cases)
 
-    def accuracy_text(self, metric, last=1):
-        """Formats the cell: 88.6, 88.6±0.2, 88.6±0.2 (2/3) if a seed is missing, (74.1) if unfinished, nan, or a state such as failed."""
-        total = len(self.cases)
-        diverged = sum(case.state == "DIVERGED" for case in self.cases)
-        if diverged:  # a mean over the survivors would hide it
-            return "diverged" if total == 1 else f"diverged {diverged}/{total}"
-        if values := self.accuracy(metric, last):
-            spread = f"±{np.std(values, ddof=1):.1f}" if len(values) > 1 and not np.isnan(values).any() else ""
-            mean = round(
-                float(np.mean(values)), 5
-            )  # a tie such as 74.35 must round alike from a result file and from a CSV
-            return f"{mean:.1f}{spread}" + (f" ({len(values)}/{total})" if len(values) < total else "")
-        begun = [
-            value
-            for case in self.cases
-            if case.state in ("RUNNING", "INTERRUPTED") and (value := case.numbers(metric)) is not None
-        ]
-        return f"({np.mean(begun):.1f})" if begun else worst_state(self.cases).lower()
+    @property
+    def finished(self) -> list[Run]:
+        """The finished runs. There are none if any seed diverged, because a mean over the others would hide that."""
+        if self.diverged:
+            return []
+        return [case.run for case in self.cases if case.finished]
 
-    def loss_text(self):
-        """Loss of the averaged model at the last evaluation, mean over finished seeds, for tasks without an accuracy."""
-        if any(case.state == "DIVERGED" for case in self.cases):
-            return "diverged"
-        values = [case.run.rows["loss_of_average"][-1] for case in self.cases if case.finished]
-        return f"{np.mean(values):.4g}" if values else worst_state(self.cases).lower()
+    def accuracies(self, metric: str) -> list[float]:
+        """Returns the last accuracy of each finished run, in percent."""
+        return [run.accuracy_percent(metric)[-1] for run in self.finished]
 
-    def cost_text(self, target, cost):
-        """Formats the cost (`payload` or one of CLOCKS) until the mean worker first reached `target` percent.
+    def accuracy_text(self, metric: str) -> str:
+        """Returns "88.6" for one seed, "88.6±0.2" for several, "(74.1)" before any has finished, or a state."""
+        values = self.accuracies(metric)
+        if not values and self.runs and not self.diverged:
+            latest = [run.accuracy_percent(metric)[-1] for run in self.runs]
+            return f"({np.mean(latest):.1f})"
+        if not values:
+            return self._state_text()
+        mean = round(float(np.mean(values)), 5)  # a tie such as 74.35 must round alike from a result file and a CSV
+        text = f"{mean:.1f}"
+        if len(values) > 1 and not math.isnan(mean):
+            text += f"±{np.std(values, ddof=1):.1f}"
+        return text + self._share_text(len(values))
 
-        Examples: "-" if never, "- (1/3)" on one of three seeds, "12 MB (2/3)" on both seeds that have run, "↑1 MB ↓12 MB" on a star.
-        """
-        tried = [case for case in self.cases if case.run is not None]
-        reached = [value for case in tried if (value := cost_to_target(case, target, cost)) is not None]
-        if not tried:
-            return worst_state(self.cases).lower()
-        share = f" ({len(reached)}/{len(self.cases)})" if 0 < len(reached) < len(self.cases) else ""
-        if len(reached) < len(tried):
-            return "-" + share
-        mean = np.mean(reached, axis=0)
-        if np.ndim(mean):
-            text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
-        else:
-            text = bytes_text(mean) if cost == "payload" else seconds_text(mean)
-        marked = cost == "measured" and any(case.run.oversubscribed for case in tried)
-        return text + ("*" if marked else "") + share
+    def loss_text(self) -> str:
+        """Returns the last loss of the averaged model, as the mean over seeds."""
+        losses = [run.rows["loss_of_average"][-1] for run in self.finished]
+        if not losses:
+            return self._state_text()
+        return f"{np.mean(losses):.4g}" + self._share_text(len(losses))
 
-    def payload_text(self):
-        """Bytes that a worker sent in the whole run, as the mean over workers and finished cases."""
-        sent = [case.run.payload_per_worker()[-1] for case in self.cases if case.finished and case.state != "DIVERGED"]
+    def payload_text(self) -> str:
+        """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
+        sent = [run.payload_per_worker()[-1] for run in self.finished]
         return bytes_text(np.mean(sent)) if sent else "-"
 
-    @property
-    def outdated(self):
-        return any(case.outdated for case in self.cases)
+    def cost_text(self, target: float, cost: str) -> str:
+        """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker first had `target` percent."""
+        if not self.finished:
+            return self._state_text()
+        reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
+        if not reached:
+            return "not reached" + self._share_text(len(self.finished))
+        if len(reached) < len(self.finished):  # a mean over the lucky seeds would flatter the method
+            return f"reached by {len(reached)} of {len(self.finished)}"
+
+        mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
+        if cost in CLOCKS:
+            text = seconds_text(mean)
+        elif np.ndim(mean) == 0:
+            text = bytes_text(mean)
+        else:
+            text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
+        if cost == "measured" and any(run.oversubscribed for run in reached):
+            text += "*"
+        return text + self._share_text(len(reached))
+
+    def _share_text(self, seeds: int) -> str:
+        return f" ({seeds}/{len(self.cases)})" if seeds < len(self.cases) else ""
+
+    def _state_text(self) -> str:
+        if self.diverged and len(self.cases) > 1:
+            return f"diverged {self.diverged}/{len(self.cases)}"
+        return worst_state(self.cases).lower()
 
 
-def cost_to_target(case, target, cost):
-    """Returns the cost at the first evaluation with a mean accuracy of at least `target` percent, without interpolation.
+def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
+    """Returns the cost at the first evaluation that reaches the target. Bytes on a star are [up, down]."""
+    evaluation = np.argmax(run.accuracy_percent() >= target)
+    if cost in CLOCKS:
+        return run.seconds(cost)[evaluation]
+    if run.payload_up_and_down() is not None:
+        return run.payload_up_and_down()[evaluation]
+    return run.payload_per_worker()[evaluation]
 
-    Bytes on a star are [up, down]. Returns None if the target is never reached or the run diverged.
+
+@dataclass
+class Row:
+    """The cases that differ only in skew and seed."""
+
+    options: dict[str, str]  # MAIN_OPTIONS, and those that vary in the grid
+    cells: dict[str, Cell]  # by skew
+
+
+class Grid:
+    """All cases of a sweep, as `rows` and `skews`, the weakest skew first.
+
+    `metric`, a key of METRICS, is the accuracy that figures and the summary show.
+    `clock` is a key of CLOCKS. By default it is virtual if a case sets that clock or has no measured times.
     """
-    if case.run is None or case.run.evaluations == 0 or case.state == "DIVERGED":
-        return None
-    rows = np.flatnonzero(case.run.accuracy_percent() >= target)  # a NaN is never >= target
-    if len(rows) == 0:
-        return None
-    if cost != "payload":
-        return case.run.seconds(cost)[rows[0]]
-    apart = case.run.payload_up_and_down()
-    return (case.run.payload_per_worker() if apart is None else apart)[rows[0]]
+
+    def __init__(self, cases: Iterable[Outcome], metric: str = "mean", clock: str | None = None) -> None:
+        self.cases = sorted(cases, key=lambda case: _natural(case.options.get("seed", "")))
+        self.runs = Cell(self.cases).runs
+        self.metric = metric
+        self.clock = clock or self._default_clock()
+        self.skews = sorted({case.options.get("skew", "") for case in self.cases}, key=self._skew_order)
+
+        names = _row_options(self.cases)
+        rows = {}
+        for case in self.cases:
+            options = {name: case.options.get(name, "") for name in names}
+            row = rows.setdefault(tuple(map(_natural, options.values())), Row(options, {}))
+            row.cells.setdefault(case.options.get("skew", ""), Cell([])).cases.append(case)
+        self.rows = [rows[key] for key in sorted(rows)]
+        self.varied = [name for name in names if len({row.options[name] for row in self.rows}) > 1]
+
+    @property
+    def cells(self) -> list[Cell]:
+        return [cell for row in self.rows for cell in row.cells.values()]
+
+    @property
+    def has_accuracy(self) -> bool:
+        """False for tasks without classes, such as quadratics."""
+        return not self.runs or any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in self.runs)
+
+    def values(self, option: str) -> list[str]:
+        """Returns the distinct values of an option, in order."""
+        return sorted({case.options[option] for case in self.cases if option in case.options}, key=_natural)
+
+    def label_skew(self, skew: str) -> float | None:
+        """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has classes."""
+        cases = [case for case in self.cases if case.options.get("skew") == skew]
+        measured = [run.label_skew() for run in Cell(cases).runs if run.label_skew() is not None]
+        return float(np.mean(measured)) if measured else None
+
+    def _default_clock(self) -> str:
+        is_set = any(f"/{option}=" in case.case for case in self.cases for option in CLOCK_OPTIONS)
+        is_untimed = any(np.isnan(run.seconds()).all() for run in self.runs)  # as stored runs are
+        return "virtual" if is_set or is_untimed else "measured"
+
+    def _skew_order(self, skew: str) -> tuple:
+        """Sorts iid first, then by measured skew if it is known, then by family and strength."""
+        family, _, argument = skew.partition(":")
+        strength = number(argument) or 0.0
+        if family.startswith("dirichlet"):
+            strength = -strength  # a smaller concentration is a stronger skew
+        measured = self.label_skew(skew)
+        return family != "iid", 1.0 if measured is None else measured, family, strength, argument
 
 
-def worst_state(cases):
-    return min((case.state for case in cases), key=lambda state: STATES.index(state) if state in STATES else -1)
+def _row_options(cases: list[Outcome]) -> list[str]:
+    """Returns MAIN_OPTIONS, and the other options that vary among the cases that have them."""
+    values = defaultdict(set)
+    for case in cases:
+        for name, value in case.options.items():
+            values[name].add(value)
+    ignored = {*MAIN_OPTIONS, *NOT_PART_OF_A_CASE, "skew", "seed", "task"}  # `model` names the task too
+    options = [*MAIN_OPTIONS, *sorted(name for name in values.keys() - ignored if len(values[name]) > 1)]
+
+    def combinations(*names: str) -> int:
+        return len({tuple(case.options.get(name) for name in names) for case in cases})
+
+    # A learning rate that is tuned for each cell would tear the rows apart.
+    others = [name for name in options if name != "lr"]
+    one_rate_per_case = combinations(*others, "skew", "seed") == combinations(*options, "skew", "seed")
+    if one_rate_per_case and combinations(*others) < combinations(*options):
+        return others
+    return options
 
 
-def sampling_notes(counts):
+def worst_state(cases: Iterable[Outcome]) -> str:
+    """Returns the state that comes first in STATES. One that is not listed there counts as worse than all."""
+    return min((case.state for case in cases), key=_state_order)
+
+
+def tally(cases: Iterable[Outcome]) -> str:
+    """Counts the cases by state, as in "2 FAILED, 12 PASSED"."""
+    counts = Counter(case.state for case in cases)
+    return ", ".join(f"{counts[state]} {state}" for state in sorted(counts, key=_state_order))
+
+
+def _state_order(state: str) -> int:
+    return STATES.index(state) if state in STATES else -1
+
+
+def sampling_notes(counts: Iterable[tuple[int, int]]) -> list[str]:
     """Returns a note if some workers were not evaluated. `counts` holds (evaluated workers, workers) of each run."""
     parts = [f"{evaluated} of {workers}" for evaluated, workers in sorted(set(counts)) if evaluated < workers]
     return [f"only a sample of the workers was evaluated: {', '.join(parts)}"] if parts else []
 
 
-def tally(cases):
-    """Counts the cases by state, as in "2 FAILED, 12 PASSED"."""
-    states = [case.state for case in cases]
-    return ", ".join(f"{states.count(state)} {state}" for state in STATES if state in states)
-
-
-def verdict_text(cases):
-    """Returns the worst state of the cases, with a count unless all share it."""
-    worst = worst_state(cases)
-    count = sum(case.state == worst for case in cases)
-    return worst if count == len(cases) else f"{worst} {count}/{len(cases)}"
-
-
-class Grid:
-    """All cells of a sweep. `rows` are tuples with the values of `row_options`. `skews` are ordered from weakest to strongest.
-
-    `metric`, one of METRICS, selects the accuracy for the figures and the summary. Tables show all of them, but top-5 only on request.
-    `clock` is one of CLOCKS. It defaults to the virtual clock if any case configures it.
-    """
-
-    def __init__(self, cases, metric="mean", clock=None):
-        self.cases = list(cases)
-        self.metric, self.metrics = metric, [name for name in METRICS if name in (metric, "mean", "worst", "average")]
-        untimed = any(
-            case.finished and np.isnan(case.run.seconds()).all() for case in self.cases
-        )  # lines of the campaign
-        self.clock = clock or (
-            "virtual" if untimed or any(OWN_CLOCK.search(case.case or "") for case in self.cases) else "measured"
-        )
-        self.row_options = (*ROW_OPTIONS, *_further_row_options(self.cases))
-        cells = {}
-        for case in self.cases:
-            row = tuple(case.options.get(option, "") for option in self.row_options)
-            cells.setdefault((row, case.options.get("skew", "")), []).append(case)
-        self.cells = {
-            place: Cell(sorted(cases, key=lambda case: _natural(case.options.get("seed", ""))))
-            for place, cases in cells.items()
-        }
-        self.rows = sorted({row for row, _ in cells}, key=lambda row: [_natural(value) for value in row])
-        self.skews = sorted({skew for _, skew in cells}, key=self._skew_order)
-
-    def cell(self, row, skew):
-        """Returns a Cell, or None if the sweep has no such case."""
-        return self.cells.get((row, skew))
-
-    def row_cases(self, row):
-        return [case for (its_row, _), cell in self.cells.items() if its_row == row for case in cell.cases]
-
-    def label_skew(self, skew):
-        """Returns the mean of Run.label_skew() over the runs with this skew, or None if none has a class histogram."""
-        values = [
-            value
-            for case in self.cases
-            if case.options.get("skew") == skew
-            and case.run is not None
-            and (value := case.run.label_skew()) is not None
-        ]
-        return float(np.mean(values)) if values else None
-
-    def without_classes(self):
-        """Returns whether there are runs and none has a finite accuracy, as with quadratics."""
-        runs = [case.run for case in self.cases if case.run is not None and case.run.evaluations > 0]
-        return bool(runs) and not any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in runs)
-
-    def constant_options(self):
-        """Returns the options that have the same value in all cases."""
-        first = max((case.options for case in self.cases), key=len, default={})
-        return {
-            key: value
-            for key, value in first.items()
-            if all(case.options.get(key, value) == value for case in self.cases)
-        }
-
-    def _skew_order(self, skew):
-        """Sort key: iid first, then by measured skew if known, then by family and strength."""
-        name, _, argument = skew.partition(":")
-        strength = number(argument)
-        if strength is not None and name.startswith("dirichlet"):
-            strength = -strength  # a smaller concentration is a stronger skew
-        measured = self.label_skew(skew)
-        return (name != "iid", measured if measured is not None else 1.0, name, strength or 0.0, argument)
-
-
-def _further_row_options(cases):
-    """Returns the other options that vary between cases. An option that a case lacks, as with older drivers, does not count as varying."""
-    values = {}
-    for case in cases:
-        for key, value in case.options.items():
-            values.setdefault(key, set()).add(value)
-    known = {*ROW_OPTIONS, "skew", "seed", "task", *NOT_PART_OF_A_CASE}  # `model` names the task too
-    further = sorted(key for key, found in values.items() if len(found) > 1 and key not in known)
-    return [key for key in further if key != "lr" or not _rates_are_tuned(cases, further)]
-
-
-def _rates_are_tuned(cases, further):
-    """Returns whether each cell and seed has one learning rate, and listing it as an option would split rows."""
-
-    def count(*options):
-        return len({tuple(case.options.get(option) for option in options) for case in cases})
-
-    others = [*ROW_OPTIONS, *(key for key in further if key != "lr")]
-    return count(*others, "skew", "seed") == count(*others, "skew", "seed", "lr") and count(*others) < count(
-        *others, "lr"
-    )
-
-
-def number(text):
-    """Parses a finite float, or returns None."""
+def number(text: str) -> float | None:
+    """Parses a finite number, or returns None."""
     try:
         value = float(text)
     except ValueError:
@@ -229,34 +228,21 @@ def number(text):
     return value if math.isfinite(value) else None
 
 
-def task_name(text):
-    """Returns a PyTorch task with its arguments, but without the folder that a sweep states and the digits that a result has."""
-    return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)
-
-
-def same(left, right):
-    """Compares two option values, numerically if possible (0.10 equals 0.1), and tasks by task_name(). Either may be None."""
-    if left is None or right is None or left == right:
-        return left == right
-    if ".py" in left and not ("@" in left and "@" in right):
-        return task_name(left) == task_name(right)
-    left = number(left)
-    return left is not None and left == number(right)
-
-
-def _natural(text):
+def _natural(text: str) -> tuple:
+    """Sorts numbers by their value, and before words."""
     value = number(text)
-    return (1, 0.0, text) if value is None else (0, value, text)
+    return value is None, value or 0.0, text
 
 
-def bytes_text(count):
+def bytes_text(count: float) -> str:
     """Formats bytes in decimal units with three digits, such as 1.23 MB."""
-    for unit in ("B", "kB", "MB", "GB", "TB"):
-        if abs(count) < 999.5 or unit == "TB":
-            break
+    for unit in ("B", "kB", "MB", "GB"):
+        if abs(count) < 999.5:
+            return f"{count:.3g} {unit}"
         count /= 1000
-    return f"{count:.0f} B" if unit == "B" else f"{count:.3g} {unit}"
+    return f"{count:.3g} TB"
 
 
-def seconds_text(seconds):
+def seconds_text(seconds: float) -> str:
+    """Formats the duration of a run."""
     return f"{seconds:.1f} s" if seconds < 100 else f"{seconds:.0f} s"

@@ -1,121 +1,123 @@
-"""Computes speed-up and efficiency for sweeps that vary the number of ranks or nodes.
+"""Speed-up and efficiency, for sweeps that vary the number of ranks or nodes."""
 
-Both KINDS of scaling compare throughput with the series' smallest rank count, so perfect scaling is 100 % efficiency in both.
-"""
+from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass
 
 import numpy as np
 
 from skewbench.analysis.comm.comm_results import time_text
-from skewbench.analysis.report import layout
+from skewbench.analysis.report import methods
+from skewbench.analysis.report.layout import Block
+from skewbench.analysis.report.result_table import Grid
 
 KINDS = {"strong": "fixed number of workers", "weak": "fixed workers per rank"}
-DEFINITION = "Speed-up is throughput (excluding evaluation) relative to the smallest rank count. Efficiency is its share of the ideal."
+DEFINITION = (
+    "Speed-up is throughput without evaluation, relative to the fewest ranks. Efficiency is its share of the ideal."
+)
+OVERSUBSCRIBED = "*: more ranks than cores, so this time is unreliable"
 
 
 @dataclass
-class Point:
+class Throughput:
     """The means over the seeds of one cell."""
 
-    options: dict  # the options that identify the cell
+    options: dict[str, str]
     workers: int
     ranks: int
-    rate: float  # samples per second, excluding evaluation
+    samples_per_second: float
     step_seconds: float
     oversubscribed: bool
 
 
 @dataclass
-class Series:
+class Scaling:
+    """Cells that differ only in their ranks, the fewest first. `kind` is a key of KINDS."""
+
     kind: str
     name: str
-    points: list  # by increasing rank count
+    points: list[Throughput]
 
-    def speed_up(self, point):
-        return point.rate / self.points[0].rate
+    def speed_up(self, point: Throughput) -> float:
+        return point.samples_per_second / self.points[0].samples_per_second
 
-    def efficiency(self, point):
-        """Returns the efficiency in percent."""
+    def efficiency(self, point: Throughput) -> float:
+        """In percent."""
         return 100 * self.speed_up(point) * self.points[0].ranks / point.ranks
 
 
-def series_of(grid):
-    """Returns all Series of a result_table.Grid."""
-    points = [
-        point
-        for (row, skew), cell in grid.cells.items()
-        if (point := _point({**dict(zip(grid.row_options, row)), "skew": skew}, cell))
-    ]
-    found = []
-    for kind in KINDS:
-        groups = {}
-        for point in points:
-            size = (
-                f"{point.workers} workers" if kind == "strong" else f"{point.workers / point.ranks:g} workers per rank"
+def all_series(grid: Grid) -> list[Scaling]:
+    """Returns the series of both kinds that have at least two points."""
+    if not grid.values("ranks") and not grid.values("nodes"):
+        return []
+    points = _throughputs(grid)
+    return [series for kind in KINDS for series in _series(points, kind)]
+
+
+def _throughputs(grid: Grid) -> list[Throughput]:
+    points = []
+    for row in grid.rows:
+        for skew, cell in row.cells.items():
+            runs = cell.finished
+            if not runs or not all(run.seconds()[-1] > 0 for run in runs):
+                continue
+            point = Throughput(
+                options={**row.options, "skew": skew},
+                workers=int(runs[0].config["workers"]),
+                ranks=int(runs[0].environment["ranks"]),
+                samples_per_second=np.mean([run.rows["samples"][-1] / run.seconds()[-1] for run in runs]),
+                step_seconds=np.mean([run.seconds()[-1] / run.rows["step"][-1] for run in runs]),
+                oversubscribed=any(run.oversubscribed for run in runs),
             )
-            same = {name: value for name, value in point.options.items() if name not in ("ranks", "nodes", "workers")}
-            groups.setdefault((size, *same.items()), []).append(point)
-        for key, group in list(groups.items()):
-            if len({point.ranks for point in group}) < len(group):  # the same rank count on different node counts
-                for point in groups.pop(key):
-                    groups.setdefault((*key, ("nodes", point.options["nodes"])), []).append(point)
-        groups = {key: sorted(group, key=lambda point: point.ranks) for key, group in groups.items() if len(group) > 1}
-        shared = set.intersection(*map(set, groups)) if groups else set()
-        for (size, *same), group in groups.items():
-            apart = [
-                value if name in ("algorithm", "norm", "topology", "skew", "mpi") else f"{name} {value}"
-                for name, value in same
-                if (name, value) not in shared
-            ]
-            found.append(Series(kind, ", ".join([size, *apart]), group))
-    return found
+            points.append(point)
+    return sorted(points, key=lambda point: point.ranks)
 
 
-def _point(options, cell):
-    """Returns a Point, or None if no case has finished or the sweep sets neither ranks nor nodes."""
-    runs = [
-        case.run
-        for case in cell.cases
-        if case.finished and case.state != "DIVERGED" and {"ranks", "nodes"} & set(case.options)
-    ]
-    if not runs or not all(run.seconds()[-1] > 0 for run in runs):
-        return None
-    return Point(
-        options,
-        int(runs[0].config["workers"]),
-        int(runs[0].environment["ranks"]),
-        np.mean([run.rows["samples"][-1] / run.seconds()[-1] for run in runs]),
-        np.mean([run.seconds()[-1] / run.rows["step"][-1] for run in runs]),
-        any(run.oversubscribed for run in runs),
-    )
+def _series(points: list[Throughput], kind: str) -> list[Scaling]:
+    alike = defaultdict(list)
+    for point in points:
+        alike[_description(point, kind)].append(point)
+
+    groups = defaultdict(list)
+    for description, members in alike.items():
+        repeats_ranks = len({point.ranks for point in members}) < len(members)  # on different numbers of nodes
+        for point in members:
+            nodes = (f"nodes {point.options.get('nodes')}",) if repeats_ranks else ()
+            groups[description + nodes].append(point)
+    groups = {description: members for description, members in groups.items() if len(members) > 1}
+
+    series = []
+    for (size, *details), members in groups.items():
+        telling = [detail for detail in details if not all(detail in other for other in groups)]
+        series.append(Scaling(kind, ", ".join([size, *telling]), members))
+    return series
 
 
-def block(grid):
-    """Returns the table, or None if there is no series."""
-    rows, marked = [], False
-    for series in series_of(grid):
+def _description(point: Throughput, kind: str) -> tuple[str, ...]:
+    """Returns what the points of a series share: its size, then the other options."""
+    size = f"{point.workers} workers" if kind == "strong" else f"{point.workers / point.ranks:g} workers per rank"
+    others = [name for name in point.options if name not in ("algorithm", "ranks", "nodes", "workers")]
+    return size, methods.name(point.options["algorithm"]), *(f"{name} {point.options[name]}" for name in others)
+
+
+def block(grid: Grid) -> Block:
+    """Returns the table of all series."""
+    rows, notes = [], []
+    for series in all_series(grid):
+        notes.append(f"{series.kind} scaling: {KINDS[series.kind]}")
         for point in series.points:
-            mark = "*" if point.oversubscribed else ""
-            marked = marked or point.oversubscribed
-            rows.append(
-                [
-                    f"{series.kind}, {series.name}",
-                    str(point.ranks),
-                    f"{time_text(point.step_seconds)}{mark}",
-                    f"{point.rate:.0f}{mark}",
-                    f"{series.speed_up(point):.2f}{mark}",
-                    f"{series.efficiency(point):.0f} %{mark}",
-                ]
-            )
-    if not rows:
-        return None
-    notes = [f"{kind} scaling: {what}" for kind, what in KINDS.items() if any(row[0].startswith(kind) for row in rows)]
-    notes.append(DEFINITION)
-    if any(series.efficiency(point) > 105 for series in series_of(grid) for point in series.points):
-        notes.append("above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat the runs")
-    if marked:
-        notes.append("*: more ranks than cores, so these times are unreliable")
-    return layout.Block(
-        "Speed-up by ranks", ["scaling", "ranks", "step", "samples/s", "speed-up", "efficiency"], rows, 1, notes
-    )
+            numbers = [
+                time_text(point.step_seconds),
+                f"{point.samples_per_second:.0f}",
+                f"{series.speed_up(point):.2f}",
+                f"{series.efficiency(point):.0f} %",
+            ]
+            if point.oversubscribed:
+                numbers = [f"{text}*" for text in numbers]
+                notes.append(OVERSUBSCRIBED)
+            if series.efficiency(point) > 105:
+                notes.append("above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat it")
+            rows.append([f"{series.kind}, {series.name}", str(point.ranks), *numbers])
+    header = ["scaling", "ranks", "step", "samples/s", "speed-up", "efficiency"]
+    return Block("Speed-up by ranks", header, rows, notes=[DEFINITION, *dict.fromkeys(notes)])

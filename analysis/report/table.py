@@ -1,348 +1,269 @@
-"""Prints a sweep's table, or a published table with our values next to it.
+"""The tables of a sweep, its heading and its summary. analysis/metrics.md defines the numbers."""
 
-build/venv/bin/python -m skewbench.analysis.report.table --sweep jobs/sweeps/first.toml [--target 80] [--last 2] [--markdown]
-build/venv/bin/python -m skewbench.analysis.report.table --runs results/runs/first another.h5
-build/venv/bin/python -m skewbench.analysis.report.table --table relaysum-table2
-"""
+from __future__ import annotations
 
-import argparse
-import signal
-import sys
-import textwrap
-from pathlib import Path
+import functools
+import math
+from collections.abc import Callable
 
-from skewbench import Error
-from skewbench.analysis.papers import published
-from skewbench.analysis.report import layout, result_table, speed_up
-from skewbench.analysis.runs import stored, sweep_cases
+import numpy as np
 
-OUTDATED = "‡"
-STANDARD_TARGET = 80.0
-HEADING_OPTIONS = (
-    "dataset",
-    "model",
-    "init",
-    "workers",
-    "epochs",
-    "batch",
-    "lr",
-    "lr-schedule",
-    "momentum",
-    "weight-decay",
+from skewbench.analysis.report import methods, speed_up
+from skewbench.analysis.report.layout import Block
+from skewbench.analysis.report.result_table import (
+    CLOCKS,
+    METRICS,
+    Cell,
+    Grid,
+    Row,
+    bytes_text,
+    number,
+    sampling_notes,
+    tally,
 )
+from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.sweep_cases import SweepResults
+
+DEFAULT_TARGET = 80.0  # percent
+SMALL_LOSS = 10.0  # points of accuracy; only the wording of the summary depends on it
+OUTDATED_MARK = "‡"
+NO_CASE = "·"
+SETTINGS = ("workers", "epochs", "batch", "lr", "lr-schedule", "momentum", "weight-decay", "init")
+
+CellText = Callable[[Cell], str]
 
 
-def main(arguments=None):
-    parser = argparse.ArgumentParser(prog="analysis.table", description=__doc__.splitlines()[0])
-    what = add_arguments(parser)
-    what.add_argument(
-        "--table", metavar="NAME", help="compare with a published table: " + ", ".join(published.table_names())
+def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTINGS) -> list[str]:
+    """Returns two lines: the settings that all cases share, and the number of cases in each state."""
+    parts = []
+    for option in ("dataset", "model", *settings):
+        values = grid.values(option)
+        if len(values) != 1 or values[0] in ("", "own"):
+            continue
+        if option == "init" and grid.values("norm") == ["own"]:  # a PyTorch task initialises its own model
+            continue
+        parts.append(f"{option} {values[0]}" if option in settings else values[0])
+    title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name
+    return [title, f"{len(grid.cases)} cases: {tally(grid.cases) or 'no results yet'}"]
+
+
+def clock_description(grid: Grid) -> str:
+    """Says what the times are: the network and speeds of the virtual clock, or the machine that was measured."""
+    if grid.clock == "measured":
+        machines = {f"{run.environment.get('ranks')} on {run.environment.get('cpu')}" for run in grid.runs}
+        return (
+            "Training time is wall time without evaluation. "
+            f"Device: {' or '.join(grid.values('device'))}. Ranks: {'; '.join(sorted(machines)) or 'none yet'}."
+        )
+
+    def stated(option: str, as_text: Callable[[float], str]) -> str:
+        values = grid.values(option)
+        return " or ".join(value if number(value) is None else as_text(float(value)) for value in values)
+
+    def milliseconds(seconds: float) -> str:
+        return f"{1000 * seconds:g} ms"
+
+    text = (
+        f"Virtual time is that of the slowest worker, with a latency of {stated('latency', milliseconds)}, "
+        f"a bandwidth of {stated('bandwidth', lambda rate: bytes_text(rate) + '/s')} per link "
+        f"and {stated('sample-time', milliseconds)} of compute per sample."
     )
-    parser.add_argument("--cell", metavar="ROW/COLUMN", help="with --table: list the seeds of one cell")
-    parser.add_argument("--markdown", action="store_true", help="print Markdown instead of terminal text")
-    parser.add_argument("--brief", action="store_true", help="print only the final accuracy, bytes and loss")
-    parser.add_argument("--only", metavar="WORD", help="print only the tables with WORD in their title, and no heading")
-    parser.add_argument("--save", metavar="FILE.csv", help="add one line per finished run to a file that --runs reads")
-    options = parser.parse_args(arguments)
-    if options.table and (options.brief or options.save):
-        parser.error("--brief and --save need --sweep or --runs")
-    if options.cell and not options.table:
-        parser.error("--cell needs --table")
-    render = layout.as_markdown if options.markdown else layout.as_text
-    try:
-        if options.table:
-            blocks = [published_block(options.table, train=True, lines=True, cell=options.cell)]
-            lines = []
-        else:
-            sweep = load(options)
-            lines = [heading_text(sweep), "", ""]
-            view = result_table.Grid(sweep.cases, options.metric, options.clock)
-            if options.brief and sweep.cases and not view.without_classes():
-                blocks = [
-                    brief_block(sweep, view, options.last),
-                    _loss_block(view, view.rows),
-                    _block(view, view.rows, "Bytes sent per worker", {"sent": result_table.Cell.payload_text}),
-                ]
-            else:
-                blocks = sweep_blocks(sweep, view, options.target, options.last, wide=options.markdown)
-            if options.save:
-                stored.save(options.save, sweep.cases)
-        if options.only:
-            lines, blocks = [], [block for block in blocks if options.only.lower() in block.title.lower()]
-            if not blocks:
-                raise Error(f"no table has '{options.only}' in its title")
-    except (Error, OSError) as error:
-        print(f"table: {error}", file=sys.stderr)
-        return 1
-    print("\n".join(lines) + "\n\n".join(render(block) for block in blocks))
-    return 0
+    if set(grid.values("stream")) - {"none"}:
+        text += f" Samples arrive at a rate of {' or '.join(grid.values('stream'))} per second."
+    return text
 
 
-def add_arguments(parser):
-    """Adds the options that table and report share. Returns the required group of input options."""
-    parser.add_argument(
-        "--target",
-        type=float,
-        metavar="PERCENT",
-        help="target accuracy for bytes and time [from the sweep file, else 80]",
-    )
-    parser.add_argument(
-        "--last", type=int, default=1, choices=(1, 2), help="number of final evaluations to average [1]"
-    )
-    parser.add_argument(
-        "--metric",
-        default="mean",
-        choices=result_table.METRICS,
-        help="accuracy in the figures and summary: mean worker (default), worst worker, averaged model or top-5; "
-        "tables always show the first three",
-    )
-    parser.add_argument(
-        "--clock", choices=result_table.CLOCKS, help="clock for times [virtual if a case configures it, else measured]"
-    )
-    what = parser.add_mutually_exclusive_group(required=True)
-    what.add_argument("--sweep", metavar="FILE.toml", help="the cases of a sweep, missing ones included")
-    what.add_argument("--runs", metavar="PATH", nargs="+", help="result files, folders, or CSVs of table --save")
-    return what
+def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
+    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, traffic and speed-up.
 
-
-def load(options, folder="."):
-    """Loads the Sweep that the options select. The report of --runs goes to `folder`. Raises Error."""
-    return (
-        sweep_cases.load_sweep(options.sweep)
-        if options.sweep
-        else sweep_cases.load_runs(options.runs, folder, check_build=True)
-    )
-
-
-def published_block(name, runs=sweep_cases.RUNS, train=None, lines=None, cell=None):
-    """Returns a published table, or one `cell`, with our values from every folder in `runs` and from the campaign's file `lines`."""
-    table = published.load_table(name)
-    cases, skipped = [], []
-    for folder in sorted(path for path in Path(runs).glob("*") if path.is_dir()):
-        sweep = sweep_cases.load_folder(folder, train)
-        cases += sweep.cases
-        skipped += sweep.notes
-    if lines:
-        cases = stored.merge(cases, reproduction.lines_for(table, stored.outcomes(name)))
-    comparison = reproduction.Comparison(table, cases)
-    block = comparison.cell_block(cell) if cell else comparison.block()
-    block.notes += skipped
-    return block
-
-
-def heading(sweep, options=HEADING_OPTIONS):
-    """Returns two unwrapped lines: the sweep's settings and the count of its cases by state."""
-    constant = result_table.Grid(sweep.cases).constant_options()
-    if constant.get("norm") == "own":  # a PyTorch task initialises its model, and may bring its data
-        constant = {key: value for key, value in constant.items() if key != "init" and value != "own"}
-    parts = [
-        constant[key] if key in ("dataset", "model") else f"{key} {constant[key]}"
-        for key in options
-        if constant.get(key)
-    ]
-    tally = result_table.tally(sweep.cases) or "no results yet"
-    return sweep.name + (": " + ", ".join(parts) if parts else ""), f"{len(sweep.cases)} cases: {tally}"
-
-
-def heading_text(sweep):
-    return "\n".join(
-        line for part in heading(sweep) for line in textwrap.wrap(part, layout.WIDTH, break_on_hyphens=False)
-    )
-
-
-def sweep_blocks(sweep, grid, target=None, last=1, wide=False):
-    """Returns the tables of a sweep, one Block per metric, followed by any published table. `wide` merges the metrics into columns.
-
-    `target` is the accuracy in % at which costs are taken. It defaults to the sweep file's value for each skew, or else 80.
+    Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
     """
-    if not sweep.cases:
-        return [layout.Block(f"{sweep.name}: no results yet", [""], [], 1, notes_of(sweep, grid, last))]
-    targets = {skew: sweep.targets.get(skew, STANDARD_TARGET) if target is None else target for skew in grid.skews}
-    until = f"until the mean worker reaches {_target_text(targets)}"
-    time = result_table.CLOCKS[grid.clock]
-    accuracy = {metric: lambda cell, metric=metric: cell.accuracy_text(metric, last) for metric in grid.metrics}
-    cost = {
-        "payload": lambda cell: cell.cost_text(targets[cell.skew], "payload"),
-        "time": lambda cell: cell.cost_text(targets[cell.skew], grid.clock),
-    }
-    verdict = any(case.state != "PASSED" for case in grid.cases)  # if all passed, the heading is enough
-    if grid.without_classes():
-        blocks = [_loss_block(grid, grid.rows, verdict)]
-    elif wide:
-        blocks = [
-            _block(
-                grid,
-                grid.rows,
-                "Accuracy in %: " + ", ".join(result_table.METRICS[metric] for metric in accuracy),
-                accuracy,
-                verdict,
-            ),
-            _block(grid, grid.rows, f"Payload per worker and {time} {until}", cost),
-        ]
+    if grid.has_accuracy:
+        metrics = [metric for metric in METRICS if metric != "top5" or metric == grid.metric]
+        columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
+        blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
+        blocks["accuracy"].notes += _notes(sweep, grid)
     else:
-        blocks = [
-            _block(grid, grid.rows, f"Accuracy of the {result_table.METRICS[metric]} in %", {metric: text}, verdict)
-            for metric, text in accuracy.items()
-        ]
-        blocks += [
-            _block(grid, grid.rows, f"{title} {until}", {name: cost[name]})
-            for name, title in (("payload", "Payload per worker"), ("time", time.capitalize()))
-        ]
-    if not grid.without_classes():
-        blocks[-1].notes += cost_notes(grid)
-    blocks[0 if wide or grid.without_classes() else len(accuracy) - 1].notes += notes_of(sweep, grid, last)
-    return [*blocks, *filter(None, [speed_up.block(grid)])]
+        blocks = {"loss": _block(grid, "Loss of the averaged model", {"loss": Cell.loss_text})}
+        blocks["loss"].notes += _notes(sweep, grid)
+    blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": Cell.payload_text})
+    if speed_up.all_series(grid):
+        blocks["speed-up"] = speed_up.block(grid)
+    return blocks
 
 
-def brief_block(sweep, grid, last=1):
-    """Returns the sweep as one table: accuracy at each skew, the worst worker at the strongest skew, and bytes sent. Best rows first."""
+def brief_block(sweep: SweepResults, grid: Grid) -> Block:
+    """Returns a sweep in one table, the best method first: accuracies, the worst worker, and the bytes sent."""
+    strongest = grid.skews[-1]
+    accuracy = functools.partial(Cell.accuracy_text, metric=grid.metric)
+    worst = functools.partial(Cell.accuracy_text, metric="worst")
+    labels = ["workers"] if "workers" in grid.varied else []
 
-    def strongest(row):
-        return grid.cell(row, grid.skews[-1])
+    rows = []
+    for row in sorted(grid.rows, key=lambda row: -np.nan_to_num(_mean_accuracy(grid, row, strongest))):
+        names = [methods.label(grid, row), *(row.options[option] for option in labels)]
+        accuracies = [_cell_text(row, skew, accuracy) for skew in grid.skews]
+        rows.append([*names, *accuracies, *(_cell_text(row, strongest, text) for text in (worst, Cell.payload_text))])
 
-    def accuracy(row):
-        values = strongest(row).accuracy(grid.metric, last) if strongest(row) else []
-        return sum(values) / max(1, len(values))
+    header = ["method", *labels, *grid.skews, "worst", "sent"]
+    notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}", *_sampling_notes(grid)]
+    title = f"Accuracy of the {METRICS[grid.metric]} in %"
+    return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
 
-    rows = sorted(grid.rows, key=accuracy, reverse=True)
-    block = _block(
-        grid,
-        rows,
-        f"Accuracy of the {result_table.METRICS[grid.metric]} in %",
-        {grid.metric: lambda cell: cell.accuracy_text(grid.metric, last)},
-    )
-    block.header += ["worst", "sent"]
-    for row, texts in zip(rows, block.rows):
-        texts += [
-            _cell_text(strongest(row), text)
-            for text in (lambda cell: cell.accuracy_text("worst", last), result_table.Cell.payload_text)
-        ]
-    block.notes += [
-        f"worst: the worst worker; sent: mean bytes per worker; both at {grid.skews[-1]}",
-        *notes_of(sweep, grid, last),
-    ]
+
+def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
+    targets = {skew: sweep.targets.get(skew, DEFAULT_TARGET) if target is None else target for skew in grid.skews}
+    if len(set(targets.values())) == 1:
+        goal = f"{targets[grid.skews[0]]:g} %"
+    else:
+        goal = ", ".join(f"{value:g} % ({skew})" for skew, value in targets.items())
+
+    def cost_text(cell: Cell, cost: str) -> str:
+        return cell.cost_text(targets[cell.cases[0].options["skew"]], cost)
+
+    columns = {
+        "bytes per worker": functools.partial(cost_text, cost="payload"),
+        CLOCKS[grid.clock]: functools.partial(cost_text, cost=grid.clock),
+    }
+    block = _block(grid, f"Cost until the mean worker reaches {goal}", columns)
+    block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
+    if any(text.startswith("reached by") for row in block.rows for text in row):
+        block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
+    if "star" in grid.values("topology"):
+        block.notes.append("↑ a worker's bytes to the centre of its star, ↓ bytes back; means exclude the centre")
+    if grid.clock == "measured" and any(run.oversubscribed for run in grid.runs):
+        block.notes.append(speed_up.OVERSUBSCRIBED)
     return block
 
 
-def running_block(all_cases):
-    """Returns the progress table of a running sweep: the rows with a result, without verdicts."""
-    grid = result_table.Grid(all_cases)
-    rows = [row for row in grid.rows if any(case.run for case in grid.row_cases(row))]
-    if grid.without_classes():
-        return _loss_block(grid, rows)
-    return _block(
-        grid, rows, "Accuracy of the mean worker in %, so far", {"mean": lambda cell: cell.accuracy_text("mean")}
-    )
+def _block(grid: Grid, title: str, quantities: dict[str, CellText]) -> Block:
+    """Returns a table with the options that vary as its labels, and a column for each quantity and skew."""
+    labels = grid.varied or ["algorithm"]
+    header = list(labels)
+    rows = [[row.options[option] for option in labels] for row in grid.rows]
+    for name, text in quantities.items():
+        for skew in grid.skews:
+            header.append(f"{name}: {skew}" if len(quantities) > 1 else skew)
+            for row, texts in zip(grid.rows, rows):
+                texts.append(_cell_text(row, skew, text))
+    return Block(title, header, rows, len(labels), _sampling_notes(grid))
 
 
-def _loss_block(grid, rows, verdict=False):
-    return _block(
-        grid, rows, "Loss of the averaged model, last evaluation", {"loss": result_table.Cell.loss_text}, verdict
-    )
+def _cell_text(row: Row, skew: str, text: CellText) -> str:
+    if skew not in row.cells:
+        return NO_CASE
+    cell = row.cells[skew]
+    is_outdated = any(case.outdated for case in cell.cases)
+    return text(cell) + OUTDATED_MARK * is_outdated
 
 
-def _block(grid, rows, title, numbers, verdict=False):
-    """Builds a Block. `numbers` maps names to functions that format a Cell; each gives one column per skew."""
-    # Show only the options that differ between rows.
-    labels = [column for column in range(len(grid.row_options)) if len({row[column] for row in grid.rows}) > 1] or [0]
-    header = [
-        *(grid.row_options[column] for column in labels),
-        *(f"{skew}: {name}" if len(numbers) > 1 else skew for skew in grid.skews for name in numbers),
-    ]
-    table = [
-        [
-            *(row[column] for column in labels),
-            *(_cell_text(grid.cell(row, skew), text) for skew in grid.skews for text in numbers.values()),
-            *([result_table.verdict_text(grid.row_cases(row))] if verdict else []),
-        ]
-        for row in rows
-    ]
-    notes = (
-        []
-        if grid.without_classes()
-        else result_table.sampling_notes(case.run.worker_counts for case in grid.cases if case.run)
-    )
-    return layout.Block(title, header + ["verdict"] * verdict, table, len(labels), notes)
+def _sampling_notes(grid: Grid) -> list[str]:
+    return sampling_notes(run.worker_counts for run in grid.runs) if grid.has_accuracy else []
 
 
-def _cell_text(cell, text):
-    return "·" if cell is None else text(cell) + (OUTDATED if cell.outdated else "")
+def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
+    """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
+    notes = _method_notes(grid) + _mark_notes(grid)
+    warnings = {run.environment.get("warning") for run in grid.runs}
+    notes += [f"WARNING: {warning}" for warning in sorted(filter(None, warnings))]
+    for case in grid.cases:
+        if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
+            reason = f" ({case.reason})" if case.reason else ""
+            notes.append(f"{case.state}: {case.name}{reason}")
+    return notes + stored.notes(grid.cases) + sweep.notes
 
 
-def _target_text(targets):
-    """Formats targets as "80 %" or "80 % (iid), 60 % (label:100)"."""
-    if len(set(targets.values())) == 1:
-        return f"{next(iter(targets.values())):g} %"
-    return ", ".join(f"{target:g} % ({skew})" for skew, target in targets.items())
+def _method_notes(grid: Grid) -> list[str]:
+    runs = [run for cell in grid.cells for run in cell.finished]
+    if not runs:
+        return []
+    part = "the whole" if all(run.rows["full"][-1] for run in runs) else "a subset of the"
+    data = "held-out part of the training set" if set(grid.values("holdout")) - {"0"} else "test set"
+    sizes = sorted({int(run.rows["evaluated_samples"][-1]) for run in runs})
+    notes = [f"the last evaluation, on {part} {data} ({', '.join(map(str, sizes))} samples)"]
 
+    samples = [int(run.rows["samples"][-1]) for run in runs]
+    if max(samples) > 1.1 * min(samples):
+        notes.append(f"cases trained on different numbers of samples, from {min(samples):,} to {max(samples):,}")
 
-def notes_of(sweep, grid, last):
-    """Returns the notes below an accuracy table, including missing cases and skipped files."""
-    notes = []
-    finished = [case for case in sweep.cases if case.finished]
-    if finished:
-        which = "the last evaluation" if last == 1 else f"mean of the last {last} evaluations"
-        sizes = sorted({int(size) for case in finished for size in case.run.rows["evaluated_samples"][-last:]})
-        whole = all(case.run.rows["full"][-last:].all() for case in finished)
-        of = (
-            "test set"
-            if all(case.options.get("holdout", "0") == "0" for case in finished)
-            else "held-out part of the training set"
-        )
-        notes.append(
-            f"{which}, on {'the whole' if whole else 'a subset of the'} {of} ({', '.join(map(str, sizes))} samples)"
-        )
-        seen = [int(case.run.rows["samples"][-1]) for case in finished if case.state != "DIVERGED"]
-        if seen and max(seen) > 1.1 * min(seen):
-            notes.append(f"cases trained on different numbers of samples, from {min(seen):,} to {max(seen):,}")
-        seeds = max(len(cell.cases) for cell in grid.cells.values())
-        notes.append(
-            "one seed"
-            if seeds == 1
-            else f"mean over {seeds} seeds"
-            if grid.without_classes()
-            else f"± is the sample standard deviation over {seeds} seeds"
-        )
-    texts = {cell.accuracy_text(metric, last) for cell in grid.cells.values() for metric in grid.metrics}
-    if any(text.startswith("(") for text in texts):
-        notes.append("(in brackets): not finished, the latest evaluation so far")
-    if any(text.endswith(")") and "(" in text[1:] for text in texts):
-        notes.append("(k/n): only k of n seeds have finished")
-    if "nan" in texts and not grid.without_classes():
-        notes.append("nan: a worker's accuracy is not a number")
-    rates = sorted({float(case.options["lr"]) for case in sweep.cases if "lr" in case.options})
-    if len(rates) > 1 and "lr" not in grid.row_options:
-        notes.append(f"each cell has its own learning rate, from {rates[0]:g} to {rates[-1]:g}")
-    if any((row, skew) not in grid.cells for row in grid.rows for skew in grid.skews):
-        notes.append("·: no such case")
-    if outdated := sum(case.outdated for case in sweep.cases):
-        notes.append(
-            f"{OUTDATED} OUTDATED: {outdated} {'result' if outdated == 1 else 'results'} produced by different "
-            "sources; rerun with make sweep SWEEP=FILE AGAIN=all"
-        )
-    for warning in sorted(
-        {case.run.environment["warning"] for case in sweep.cases if case.run and "warning" in case.run.environment}
-    ):
-        notes.append(f"WARNING: {warning}")
-    for case in sweep.cases:
-        if case.state not in ("PASSED", "RUNNING", "OUTDATED"):
-            notes.append(f"{case.state}: {case.name}" + (f" ({case.reason})" if case.reason else ""))
-    return notes + stored.notes(sweep.cases) + sweep.notes
+    seeds = max(len(cell.cases) for cell in grid.cells)
+    if seeds == 1:
+        notes.append("one seed")
+    elif grid.has_accuracy:
+        notes.append(f"± is the sample standard deviation over {seeds} seeds")
+    else:
+        notes.append(f"mean over {seeds} seeds")
 
-
-def cost_notes(grid):
-    time = "wall time without evaluation" if grid.clock == "measured" else "the slowest worker's virtual time"
-    notes = [
-        f"payload: encoded bytes sent over the worker's edges, mean over workers; time: {time}; both at "
-        "the first evaluation that reaches the target; -: never reached; (k/n): on k of n seeds"
-    ]
-    if any(case.options.get("topology") == "star" for case in grid.cases):
-        notes.append("↑ a worker's bytes to the centre of its star, ↓ bytes back; means exclude the centre")
-    if grid.clock == "measured" and any(case.run is not None and case.run.oversubscribed for case in grid.cases):
-        notes.append("*: more ranks than cores, so this time is unreliable")
+    rates = grid.values("lr")
+    if len(rates) > 1:
+        notes.append(f"cases have their own learning rates, from {rates[0]} to {rates[-1]}")
     return notes
 
 
-if __name__ == "__main__":
-    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit quietly under `| head`
-    sys.exit(main())
+def _mark_notes(grid: Grid) -> list[str]:
+    sound = [cell for cell in grid.cells if not cell.diverged]
+    marks = {
+        "(in brackets): not finished, the latest evaluation so far": any(
+            cell.runs and not cell.finished for cell in sound
+        ),
+        "(k/n): only k of n seeds have finished": any(0 < len(cell.finished) < len(cell.cases) for cell in sound),
+        f"{NO_CASE}: no such case": len(grid.cells) < len(grid.rows) * len(grid.skews),
+        f"{OUTDATED_MARK} OUTDATED: made by other sources; `skewbench sweep run FILE --again all` repeats them": any(
+            case.outdated for case in grid.cases
+        ),
+    }
+    return [note for note, is_used in marks.items() if is_used]
+
+
+def summary(grid: Grid) -> str:
+    """Says how much accuracy each method loses from the weakest to the strongest skew. Empty if that has no meaning."""
+    if len(grid.skews) < 2 or not grid.has_accuracy:
+        return ""
+    weakest, strongest = grid.skews[0], grid.skews[-1]
+    losses, diverged, unknown = {}, [], []
+    for row in grid.rows:
+        name = methods.label(grid, row)
+        if "workers" in grid.varied:
+            name += f" with {row.options['workers']} workers"
+        loss = _mean_accuracy(grid, row, weakest) - _mean_accuracy(grid, row, strongest)
+        if any(row.cells[skew].diverged for skew in row.cells.keys() & {weakest, strongest}):
+            diverged.append(name)
+        elif math.isnan(loss):
+            unknown.append(name)
+        else:
+            losses[name] = loss
+
+    sentences = []
+    if losses:
+        sentences.append(f"From {weakest} to {strongest}, {_losses_text(losses)}.")
+    if diverged:
+        sentences.append(f"{_listed(diverged)} diverged.")
+    if unknown:
+        sentences.append(f"A result is missing for {_listed(unknown)}.")
+    if any(case.outdated for case in grid.cases):
+        sentences.append(f"Some of these numbers were made by other sources ({OUTDATED_MARK}).")
+    return " ".join(sentences)
+
+
+def _mean_accuracy(grid: Grid, row: Row, skew: str) -> float:
+    values = row.cells.get(skew, Cell([])).accuracies(grid.metric)
+    return float(np.mean(values)) if values else math.nan
+
+
+def _losses_text(losses: dict[str, float]) -> str:
+    """Returns a text such as "A and B lose at most 1.2 points, while C loses 30 points"."""
+    names = sorted(losses, key=losses.get)
+    robust = [name for name in names if losses[name] <= SMALL_LOSS]
+    others = [f"{name} loses {losses[name]:.0f} points" for name in names if name not in robust]
+    clauses = []
+    if robust:
+        largest = losses[robust[-1]]
+        amount = f"at most {largest:.1f} points" if largest > 0 else "nothing"
+        clauses.append(f"{_listed(robust)} {'lose' if len(robust) > 1 else 'loses'} {amount}")
+    if others:
+        clauses.append(_listed(others))
+    return ", while ".join(clauses)
+
+
+def _listed(words: list[str]) -> str:
+    return f"{', '.join(words[:-1])} and {words[-1]}" if len(words) > 1 else words[0]

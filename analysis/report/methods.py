@@ -1,0 +1,74 @@
+"""Names the rows of a grid as the literature does, such as "CHOCO-SGD (ring, sign)"."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from skewbench.analysis.report.result_table import Grid, Row
+
+NAMES = {
+    "all_reduce_sgd": "All-reduce",
+    "central_sgd": "Parameter server",
+    "choco": "CHOCO-SGD",
+    "d2": "D²",
+    "d_psgd": "D-PSGD",
+    "data_quantization": "Data quantization",
+    "decentlam": "DecentLaM",
+    "dgc": "DGC",
+    "diloco": "DiLoCo",
+    "dpa": "DPA",
+    "fedavg": "FedAvg",
+    "gaia": "Gaia",
+    "gradient_tracking": "Gradient tracking",
+    "qg_dsgdm_n": "QG-DSGDm-N",
+    "qg_gutm": "QG-GUTm",
+    "relaysgd": "RelaySGD",
+    "relaysgd_grad": "RelaySGD/Grad",
+    "scadles": "ScaDLES",
+    "scaffold": "SCAFFOLD",
+    "sgp": "SGP",
+    "skewscout": "SkewScout",
+    "slowmo": "SlowMo",
+    "splitnn": "SplitNN",
+}
+
+
+def name(algorithm: str, details: list[str] | tuple[str, ...] = ()) -> str:
+    """Returns the published name of a value of --algorithm, with its parameters and any `details` in brackets."""
+    key, _, parameters = algorithm.partition(":")
+    inside = ", ".join(part for part in [*parameters.split(","), *details] if part)
+    title = NAMES.get(key, key)
+    return f"{title} ({inside})" if inside else title
+
+
+def label(grid: Grid, row: Row) -> str:
+    """Returns the name of a row's method, with the options that set the row apart, but for its number of workers."""
+    details = []
+    for option in grid.varied:
+        if option not in ("algorithm", "workers") and _is_telling(grid, row, option):
+            details.append(_option_text(option, row.options[option]))
+    return name(row.options["algorithm"], details)
+
+
+def _is_telling(grid: Grid, row: Row, option: str) -> bool:
+    value = row.options[option]
+    if not value or (option, value) in (("codec", "none"), ("topology", "complete")):
+        return False
+    if option == "topology":
+        return True
+    if option == "lr":  # a rate that merely suits its method is no part of the name
+        rest = {**row.options, "lr": None}
+        return any(other is not row and {**other.options, "lr": None} == rest for other in grid.rows)
+    same_algorithm = [other for other in grid.rows if other.options["algorithm"] == row.options["algorithm"]]
+    usual_value, _ = Counter(other.options[option] for other in grid.rows).most_common(1)[0]
+    return value != usual_value or any(other.options[option] != value for other in same_algorithm)
+
+
+def _option_text(option: str, value: str) -> str:
+    if option == "norm":
+        return "no norm" if value == "none" else f"{value.removesuffix('_norm')} norm"
+    if option == "topology" and not value.startswith("file:"):
+        return value.replace("_", " ")
+    if option == "codec":
+        return value
+    return f"{option} {value}"

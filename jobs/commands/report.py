@@ -1,0 +1,121 @@
+"""`skewbench report`: the tables, figures and HTML page of results."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from skewbench import Error, paths
+from skewbench.analysis.report import layout, table
+from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
+from skewbench.analysis.runs import sweep_cases
+
+
+@click.command()
+@click.argument("sources", nargs=-1, required=True, metavar="FILE.toml|PATH...")
+@click.option(
+    "--format",
+    type=click.Choice(layout.FORMATS),
+    help="Print only the main table, in this format, and write nothing.",
+)
+@click.option("--brief", is_flag=True, help="Put accuracy and bytes into one table, the best method first.")
+@click.option(
+    "--table",
+    "table_name",
+    type=click.Choice(["accuracy", "loss", "cost", "traffic", "speed-up"]),
+    metavar="NAME",
+    help="Print only this table, and write nothing: accuracy, loss, cost, traffic or speed-up.",
+)
+@click.option(
+    "--metric",
+    type=click.Choice(list(METRICS)),
+    default="mean",
+    help="Accuracy in the figures and the summary: of the mean worker, the worst worker or the averaged model, "
+    "or top 5. [mean]",
+)
+@click.option(
+    "--clock",
+    type=click.Choice(list(CLOCKS)),
+    help="Clock of all times. [virtual if a case sets it or is stored, else measured]",
+)
+@click.option(
+    "--target",
+    type=click.FloatRange(0, 100),
+    metavar="PERCENT",
+    help="Accuracy at which bytes and time are taken. [from the sweep file, else 80]",
+)
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="DIR",
+    help="Folder of the report. [that of the sweep, else results/comparison]",
+)
+def command(
+    sources: tuple[str, ...],
+    format: str | None,
+    brief: bool,
+    table_name: str | None,
+    metric: str,
+    clock: str | None,
+    target: float | None,
+    out: Path | None,
+) -> None:
+    """Make the tables, figures and HTML page of results.
+
+    Give one sweep file, or any result files, folders and CSVs of stored runs. A sweep may be unfinished.
+
+    \b
+        skewbench report jobs/sweeps/first.toml
+        skewbench report ring.h5 chain.h5 --out ring-or-chain
+        skewbench report results/stored/scaling.csv --brief --format latex
+    """
+    sweep = load(sources)
+    grid = Grid(sweep.cases, metric, clock)
+    blocks = table.all_blocks(sweep, grid, target)
+    if table_name:
+        if table_name not in blocks:
+            raise Error(f"these runs have no table '{table_name}', only {', '.join(blocks)}")
+        layout.show(blocks[table_name], format=format or "text")
+        return
+
+    shown = list(blocks.values())
+    is_brief = (brief or bool(sweep.brief)) and grid.has_accuracy
+    if is_brief:
+        shown = [table.brief_block(sweep, grid)]
+    if format:
+        layout.show(shown[0], format=format)
+        return
+
+    lines = [*table.heading(sweep, grid), sweep.brief if is_brief else table.clock_description(grid)]
+    heading = "\n".join(layout.wrap(line) for line in lines if line)
+    layout.show(*filter(None, [heading, *shown, layout.wrap(table.summary(grid))]))
+    write(sweep, grid, list(blocks.values()), out or sweep.folder)
+
+
+def load(sources: tuple[str, ...]) -> sweep_cases.SweepResults:
+    """Returns the results that the arguments name. Raises Error if there is no case."""
+    if not any(source.endswith(".toml") for source in sources):
+        sweep = sweep_cases.load_runs(sources, paths.WORK / "results/comparison", check_build=True)
+    elif len(sources) == 1:
+        sweep = sweep_cases.load_sweep(sources[0])
+    else:
+        raise Error("a sweep file must be the only argument; to compare sweeps, name their folders in results/runs")
+    if not sweep.cases:
+        raise Error("; ".join([f"there is no result in {', '.join(sources)}", *sweep.notes]))
+    return sweep
+
+
+def write(sweep: sweep_cases.SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
+    """Writes the report, and says where it is."""
+    from skewbench.analysis.report import report  # Matplotlib is slow to load, and tables do not need it
+
+    report.write(sweep, grid, blocks, folder)
+    lines = [
+        f"report:  {paths.relative(folder / 'report.html')}",
+        f"figures: {paths.relative(folder / 'figures')}/ (PDF, SVG, PNG)",
+        f"numbers: {paths.relative(folder / 'evaluations.csv')}",
+    ]
+    if sweep.next:
+        lines.append(f"next:    {sweep.next}")
+    layout.show("\n" + "\n".join(lines))
