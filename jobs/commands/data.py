@@ -14,7 +14,7 @@ from skewbench.jobs.run import launch
 from skewbench.partitions.tools import fetch as fetching
 
 PATH = click.Path(path_type=Path, readable=False)
-COUNT = click.IntRange(1, 4095)
+LARGEST = 4095  # side of an image, or number of threads
 
 
 @click.group()
@@ -47,9 +47,9 @@ def fetch(name: str, source: Path | None, mirror: str | None, into: Path | None)
 @command.command()
 @click.option("--from", "folder", type=PATH, required=True, help="The folder of the images.")
 @click.option("--out", type=PATH, required=True, help="The file to write. It must not exist.")
-@click.option("--size", type=COUNT, metavar="N", required=True, help="Height and width of the network's input.")
-@click.option("--resize", type=COUNT, metavar="N", help="Height and width of the training images.  [default: --size]")
-@click.option("--threads", type=COUNT, metavar="N", help="Images to decode at a time.  [default: all cores]")
+@click.option("--size", type=int, metavar="N", required=True, help="Height and width of the network's input.")
+@click.option("--resize", type=int, metavar="N", help="Height and width of the training images.  [default: --size]")
+@click.option("--threads", type=int, metavar="N", help="Images to decode at a time.  [default: all cores]")
 @click.option("--grey", is_flag=True, help="Replace unreadable images with grey ones.")
 def prepare(folder: Path, out: Path, size: int, resize: int | None, threads: int | None, grey: bool) -> None:
     """Convert a folder of images to one HDF5 file.
@@ -60,10 +60,13 @@ def prepare(folder: Path, out: Path, size: int, resize: int | None, threads: int
     """
     from skewbench.partitions.tools import prepare as preparing  # loads Pillow and h5py
 
-    if resize and resize < size:
-        raise Error(f"--resize {resize} must not be less than --size {size}")
+    resize = size if resize is None else resize
+    threads = launch.cores() if threads is None else threads
+    for name, value, least in (("size", size, 1), ("resize", resize, size), ("threads", threads, 1)):
+        if not least <= value <= LARGEST:
+            raise Error(f"--{name} must be between {least} and {LARGEST}, not {value}")
     try:
-        preparing.prepare(preparing.Conversion(folder, out, size, resize or size, threads or launch.cores(), grey))
+        preparing.prepare(preparing.Conversion(folder, out, size, resize, threads, grey))
     except KeyboardInterrupt:
         click.echo("Interrupted. The same command resumes.", err=True)
         sys.exit(130)
@@ -77,7 +80,7 @@ def split(arguments: tuple[str, ...]) -> None:
     if any(argument.startswith("--published") for argument in arguments):
         published_split(arguments, prog_name="skewbench data split")
     if {"-h", "--help"} & set(arguments):
-        click.echo("For the exact split of a paper, see: skewbench data split --help --published NAME\n")
+        click.echo("With --published NAME, it writes a paper's split and has a --help of its own.\n")
     os.execv(paths.program("partition"), ["skewbench data split", *arguments])
 
 
@@ -93,7 +96,7 @@ def split(arguments: tuple[str, ...]) -> None:
 @click.option("--dataset", default="fashion_mnist", help="fashion_mnist or cifar10.")
 @click.option("--data", type=PATH, help="The folder of the dataset.")
 @click.option("--workers", default=16, help="The number of workers.")
-@click.option("--seed", type=click.IntRange(0, 2**31), metavar="N", default=0, help="DPA used 0 to 2, RelaySum 1 to 3.")
+@click.option("--seed", type=click.IntRange(0), metavar="N", default=0, help="DPA used 0 to 2, RelaySum 1 to 3.")
 def published_split(name: str, out: Path, dataset: str, data: Path | None, workers: int, seed: int) -> None:
     """Write a paper's split as a file for --skew file:PATH."""
     from skewbench.partitions.tools import published_splits  # loads NumPy and h5py

@@ -1,169 +1,199 @@
-"""Tests make data against a server on 127.0.0.1, and the search for dataset folders."""
+"""`skewbench data fetch` against a server on 127.0.0.1, and the search for dataset folders."""
 
-import contextlib
+import dataclasses
+import gzip
 import hashlib
 import http.server
 import io
 import os
 import pickle
+import re
 import shutil
+import signal
 import subprocess
 import tarfile
-import tempfile
 import threading
-import unittest
 from pathlib import Path
-from unittest import mock
 
 import numpy as np
+import pytest
+from click.testing import CliRunner
 
-from skewbench.jobs.tests.train.train_cli_test import TRAIN, idx
+from skewbench import Error, paths
+from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.jobs.commands import data
+from skewbench.jobs.tests.train.helpers import idx
 from skewbench.partitions.tools import fetch
 
-PARTITION = TRAIN.parents[1] / "bin/partition"
 RECORDS = np.random.default_rng(1).integers(0, 100, (3, 3074), np.uint8)
 BINARY = RECORDS.tobytes()
 PICKLED = pickle.dumps(
     {"coarse_labels": RECORDS[:, 0].tolist(), "fine_labels": RECORDS[:, 1].tolist(), "data": RECORDS[:, 2:]}, 2
 )
+INSTALLED = {"train.bin": BINARY, "test.bin": BINARY}
 
 
-class TemporaryHome(unittest.TestCase):
-    def setUp(self):
-        self.stack = contextlib.ExitStack()
-        self.addCleanup(self.stack.close)
-        self.home = Path(self.stack.enter_context(tempfile.TemporaryDirectory(" home")))
-        self.stack.enter_context(
-            mock.patch.dict(os.environ, HOME=str(self.home), XDG_DATA_HOME="", no_proxy="127.0.0.1")
-        )
-
-    def write(self, name, content):
-        (self.home / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.home / name).write_bytes(content)
-
-
-class Fetch(TemporaryHome):
-    def setUp(self):
-        super().setUp()
-        archives = []
-        for folder, suffix, content in (("cifar-100-binary", ".bin", BINARY), ("cifar-100-python", "", PICKLED)):
-            for name in ("train", "test"):
-                self.write(f"{folder}/{name}{suffix}", content)
-            with tarfile.open(self.home / f"{folder}.tar.gz", "w:gz") as archive:
-                archive.add(self.home / folder, folder)
-            archives.append((self.home / f"{folder}.tar.gz").read_bytes())
-        checksums = hashlib.sha1(BINARY).hexdigest(), hashlib.md5(PICKLED).hexdigest()
-        small = fetch.SETS["cifar100"]._replace(
-            archives=[hashlib.md5(archive).hexdigest() for archive in archives],
-            batches={"train": checksums, "test": checksums},
-        )
-        self.stack.enter_context(mock.patch.dict(fetch.SETS, cifar100=small))
-        self.archive, self.target = archives[0], fetch.user_folder() / "cifar-100"
-
-    def fetch(self, *options):
-        with contextlib.redirect_stdout(io.StringIO()) as output:
-            fetch.main(["cifar100", *options])
-        self.assertEqual(
-            {path.name: path.read_bytes() for path in self.target.iterdir()}, {"train.bin": BINARY, "test.bin": BINARY}
-        )
-        return output.getvalue()
-
-    def serve(self, body, status=200):
-        """Starts a server that announces the archive's length and sends `body`. Returns the option that names it."""
-        answer = f"HTTP/1.0 {status} Status {status}\r\nContent-Length: {len(self.archive)}\r\n\r\n".encode() + body
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_GET(self):
-                self.wfile.write(answer if self.path == "/cifar-100-binary.tar.gz" else b"")
-
-        server = self.stack.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Handler))
-        threading.Thread(target=server.handle_request, daemon=True).start()
-        return f"--mirror=http://127.0.0.1:{server.server_port}"
-
-    def test_the_right_file_is_downloaded_once(self):
-        mirror = self.serve(self.archive)
-        self.assertIn(f"cifar100 is in {self.target}", self.fetch(mirror))
-        self.assertIn("is already in", self.fetch(mirror))
-        self.write(self.target / "test.bin", b"edited")
-        self.assertRaisesRegex(SystemExit, "cannot be used .*test.bin.*move it away", self.fetch, mirror)
-
-    def test_into_bypasses_home_and_accepts_an_unpacked_archive(self):
-        self.target, into = self.home / "scratch/cifar-100", f"--into={self.home}/scratch"
-        self.fetch(self.serve(self.archive), into)
-        self.assertFalse(fetch.user_folder().exists())
-        shutil.rmtree(self.target)
-        shutil.copytree(self.home / "cifar-100-binary", self.target / "cifar-100-binary")
-        with contextlib.redirect_stdout(io.StringIO()) as output:
-            fetch.main(["cifar100", into])
-        self.assertIn("is already in", output.getvalue())
-
-    def test_failures_leave_nothing(self):
-        self.write("cifar-100-python/test", pickle.dumps("other content"))
-        self.write("cifar-100-binary/test.bin", BINARY[::-1])
-        for sentence, option in [
-            ("tar.gz has the MD5 checksum .*, not the published", self.serve(self.archive[::-1])),
-            (f"closed after 100 of {len(self.archive)} bytes", self.serve(self.archive[:100])),
-            ("failed: Status 404", self.serve(b"", 404)),
-            ("test has the MD5 checksum", f"--from={self.home}/cifar-100-python"),
-            ("test.bin has the SHA1 checksum", f"--from={self.home}/cifar-100-binary"),
-            ("has neither train.bin nor train", f"--from={self.home}/.local"),
-            ("nothing: No such file", f"--from={self.home}/nothing"),
-        ]:
-            self.assertRaisesRegex(SystemExit, sentence, self.fetch, option)
-            self.assertEqual(os.listdir(self.target.parent), [])
-
-    def test_archives_and_folders_of_both_versions(self):
-        for source in (
-            "",
-            "cifar-100-binary",
-            "cifar-100-binary.tar.gz",
-            "cifar-100-python",
-            "cifar-100-python.tar.gz",
-        ):
-            self.fetch(f"--from=~/{source}")
-            shutil.rmtree(self.target)
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    folder = tmp_path / "a home"
+    folder.mkdir()
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("HOME", str(folder))
+    monkeypatch.setenv("XDG_DATA_HOME", "")
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    handler = signal.getsignal(signal.SIGTERM)  # the command sets its own
+    yield folder
+    signal.signal(signal.SIGTERM, handler)
 
 
-class Search(TemporaryHome):
-    def setUp(self):
-        super().setUp()
-        (self.home / "moved/bin").mkdir(parents=True)
-        (self.home / "link").symlink_to(shutil.copy(PARTITION, self.home / "moved/bin"))
+@pytest.fixture
+def archive(monkeypatch):
+    """Writes both versions of a tiny CIFAR-100, as folders and archives. Returns the bytes of the binary archive."""
+    archives = []
+    for folder, suffix, content in (("cifar-100-binary", ".bin", BINARY), ("cifar-100-python", "", PICKLED)):
+        for name in ("train", "test"):
+            write_file(Path(folder, name + suffix), content)
+        archives.append(Path(shutil.make_archive(folder, "gztar", base_dir=folder)).read_bytes())
+    tiny = dataclasses.replace(
+        fetch.DATASETS["cifar100"],
+        archive_checksums=[hashlib.md5(content).hexdigest() for content in archives],
+        files=dict.fromkeys(INSTALLED, hashlib.sha1(BINARY).hexdigest()),
+        pickled=dict.fromkeys(("train", "test"), hashlib.md5(PICKLED).hexdigest()),
+    )
+    monkeypatch.setitem(fetch.DATASETS, "cifar100", tiny)
+    return archives[0]
 
-    def partition(self, *options):
-        return subprocess.run(
-            [self.home / "link", *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        ).stdout
 
-    def test_order_of_the_default_folders(self):
-        places = [
-            fetch.user_folder(),
-            self.home / "xdg/skewbench/datasets",
-            self.home.resolve() / "moved/share/datasets",
-        ]
-        for place in places:  # each takes precedence over those before it
-            for name, dataset in fetch.SETS.items():
-                path = place / dataset.folder / f"{next(iter(dataset.batches))}.bin"
-                self.write(path, b"")
-                self.assertIn(f"{path} is truncated", self.partition("--dataset", name))
-            os.environ["XDG_DATA_HOME"] = str(self.home / "xdg")
-        self.assertEqual(fetch.user_folder(), places[1])
+def serve(body, length=None, status=200):
+    """Answers one request for the archive with `body`. Returns the option that names the server."""
+    answer = f"HTTP/1.0 {status} Status {status}\r\nContent-Length: {length or len(body)}\r\n\r\n".encode() + body
 
-    def test_usual_names(self):
-        for number, pattern in enumerate(
-            ("{0}.{1}", "FashionMNIST/raw/{0}-{1}", "data/fashion/{0}-{1}.gz", "{0}-{1}/{0}.{1}")
-        ):
-            for part in ("train", "t10k"):
-                self.write(
-                    f"{number}/" + pattern.format(f"{part}-images", "idx3-ubyte"), idx([16, 28, 28], bytes(16 * 784))
-                )
-                self.write(f"{number}/" + pattern.format(f"{part}-labels", "idx1-ubyte"), idx([16], bytes(16)))
-            self.write(f"{number}/._train-images.idx3-ubyte", b"resource fork")
-            self.assertIn("over 16 workers", self.partition("--data", self.home / str(number)))
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(answer if self.path == "/cifar-100-binary.tar.gz" else b"")
 
-    def test_the_error_lists_the_folder_contents(self):
-        self.write("data/cifar-10-batches-py/data_batch_1", b"")
-        self.assertRegex(
-            self.partition("--dataset", "cifar10", "--data", self.home / "data"),
-            "contains cifar-10-batches-py.*make data DATASET=cifar10.*FROM=.*Python version",
-        )
+    def answer_once():
+        with server:
+            server.handle_request()
+
+    server = http.server.HTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=answer_once, daemon=True).start()
+    return f"--mirror=http://127.0.0.1:{server.server_port}"
+
+
+def run_fetch(*options, name="cifar100"):
+    return CliRunner().invoke(data.command, ["fetch", name, *options], catch_exceptions=False).output
+
+
+def contents(folder):
+    return {path.name: path.read_bytes() for path in folder.iterdir()}
+
+
+def test_the_right_file_is_downloaded_once(archive):
+    mirror, target = serve(archive), fetch.user_folder() / "cifar-100"
+    assert f"cifar100 is in {target}" in run_fetch(mirror)
+    assert contents(target) == INSTALLED
+    assert "is already in" in run_fetch(mirror)
+    (target / "test.bin").write_bytes(b"edited")
+    with pytest.raises(Error, match="cannot be used .*test.bin.*move it away"):
+        run_fetch(mirror)
+
+
+def test_into_bypasses_home_and_accepts_an_unpacked_archive(archive):
+    target = Path("scratch/cifar-100")
+    run_fetch(serve(archive), "--into=scratch")
+    assert contents(target) == INSTALLED
+    assert not fetch.user_folder().exists()
+    shutil.rmtree(target)
+    shutil.copytree("cifar-100-binary", target / "cifar-100-binary")
+    assert "is already in" in run_fetch("--into=scratch")
+
+
+def test_failures_leave_nothing(archive):
+    Path("cifar-100-python/test").write_bytes(pickle.dumps("other content"))
+    Path("cifar-100-binary/test.bin").write_bytes(BINARY[::-1])
+    for message, option in [
+        ("tar.gz has the MD5 checksum .*, not ", serve(archive[::-1])),
+        (f"closed after 100 of {len(archive)} bytes", serve(archive[:100], len(archive))),
+        ("failed: Status 404", serve(b"", status=404)),
+        ("test has the MD5 checksum", "--from=cifar-100-python"),
+        ("test.bin has the SHA1 checksum", "--from=cifar-100-binary"),
+        ("has no train.bin", "--from=.local"),
+        ("No such file.*nothing", "--from=nothing"),
+    ]:
+        with pytest.raises((Error, FileNotFoundError), match=message):
+            run_fetch(option)
+        assert os.listdir(fetch.user_folder()) == []
+
+
+@pytest.mark.parametrize(
+    "source", ["", "cifar-100-binary", "cifar-100-binary.tar.gz", "cifar-100-python", "cifar-100-python.tar.gz"]
+)
+def test_archives_and_folders_of_both_versions(archive, source):
+    run_fetch(f"--from=~/{source}")
+    assert contents(fetch.user_folder() / "cifar-100") == INSTALLED
+
+
+@pytest.mark.parametrize("source", ["images.deb", "torchvision"])
+def test_fashion_mnist_comes_from_debians_package_or_from_torchvision(monkeypatch, source):
+    dataset = fetch.DATASETS["fashion_mnist"]
+    expected = {name: name.encode() for name in dataset.files}
+    for name, content in expected.items():
+        write_file(Path(f"torchvision/FashionMNIST/raw/{name}.gz"), gzip.compress(content))
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:xz") as tar:
+        tar.add("torchvision/FashionMNIST/raw", "./usr/share/datasets/fashion-mnist")
+    members = {"debian-binary": b"2.0\n", "data.tar.xz": packed.getvalue()}
+    package = b"!<arch>\n"
+    for name, content in members.items():
+        package += f"{name:48}{len(content):<10}`\n".encode() + content
+    Path("images.deb").write_bytes(package)
+    tiny = dataclasses.replace(
+        dataset,
+        archive_checksums=[hashlib.sha256(package).hexdigest()],
+        files={name: hashlib.sha1(content).hexdigest() for name, content in expected.items()},
+    )
+    monkeypatch.setitem(fetch.DATASETS, "fashion_mnist", tiny)
+    run_fetch("--from", source, name="fashion_mnist")
+    assert contents(fetch.user_folder() / "fashion-mnist") == expected
+
+
+def test_fetch_and_make_deps_pin_the_same_package():
+    dataset = fetch.DATASETS["fashion_mnist"]
+    pinned = [line.split()[2:] for line in (paths.ROOT / "jobs/setup/sources.txt").read_text().splitlines()]
+    assert [*dataset.archive_checksums, dataset.archive] in pinned
+
+
+@pytest.fixture
+def partition(home):
+    """Runs a moved copy of the program through a link, and returns its output."""
+    (home / "moved/bin").mkdir(parents=True)
+    (home / "link").symlink_to(shutil.copy(paths.program("partition"), home / "moved/bin"))
+    return lambda *options: capture([home / "link", *options], stdin=subprocess.DEVNULL)[1]
+
+
+def test_order_of_the_default_folders(home, partition, monkeypatch):
+    places = [fetch.user_folder(), home / "xdg/skewbench/datasets", home.resolve() / "moved/share/datasets"]
+    for place in places:  # each takes precedence over those before it
+        for name, dataset in fetch.DATASETS.items():
+            path = write_file(place / dataset.folder / next(iter(dataset.files)), b"")
+            assert f"{path} is truncated" in partition("--dataset", name)
+        monkeypatch.setenv("XDG_DATA_HOME", str(home / "xdg"))
+    assert fetch.user_folder() == places[1]
+
+
+@pytest.mark.parametrize(
+    "pattern", ["{0}.{1}", "FashionMNIST/raw/{0}-{1}", "data/fashion/{0}-{1}.gz", "{0}-{1}/{0}.{1}"]
+)
+def test_usual_names(partition, pattern):
+    for part in ("train", "t10k"):
+        write_file(Path("own", pattern.format(f"{part}-images", "idx3-ubyte")), idx([16, 28, 28], bytes(16 * 784)))
+        write_file(Path("own", pattern.format(f"{part}-labels", "idx1-ubyte")), idx([16], bytes(16)))
+    write_file(Path("own/._train-images.idx3-ubyte"), b"resource fork")
+    assert "over 16 workers" in partition("--data", "own")
+
+
+def test_split_runs_the_program_whose_error_lists_the_folder(home, cli):
+    write_file(home / "data/cifar-10-batches-py/data_batch_1", b"")
+    done = cli("data", "split", "--dataset", "cifar10", "--data", home / "data", code=1)
+    assert re.search("contains cifar-10-batches-py.*Python version", done.stderr)
