@@ -50,7 +50,7 @@ Split load_split(const std::filesystem::path& directory, const std::string& pref
 }  // namespace
 
 Dataset load_fashion_mnist(const std::string& directory) {
-  const std::string advice = "install it with 'make deps' or Debian's dataset-fashion-mnist";
+  const std::string advice = "run 'skewbench data fetch fashion_mnist', or install Debian's dataset-fashion-mnist";
   const auto folder = find_dataset({"fashion_mnist", "train-images-idx3-ubyte", {"fashion", "raw"}, advice}, directory);
   Dataset dataset;
   dataset.shape = {SampleType::u8, {kIdxSide, kIdxSide, 1}};
