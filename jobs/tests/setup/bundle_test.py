@@ -10,11 +10,14 @@ import unittest
 from pathlib import Path
 
 import h5py
+import pytest
 
-from skewbench.analysis.tests.fixture import BUILD, capture, write_file
+from skewbench.analysis.tests.fixture import capture, write_file
 from skewbench.jobs.bundle import pack
-from skewbench.jobs.dev import run_tests
-from skewbench.jobs.gpu import cuda_build
+from skewbench.jobs.dev import gtest_programs
+from skewbench.jobs.dev.testing import HAS_CUDA
+from skewbench.jobs.setup import layout
+from skewbench.paths import BUILD, ROOT
 
 ARCHIVE = BUILD / "skewbench.tar.xz"
 UNSHARE = ["unshare", "--mount", *["--map-root-user"] * (os.geteuid() != 0)]
@@ -23,9 +26,8 @@ for name in null zero urandom; do : >"$0/dev/$name"; mount --bind /dev/$name "$0
 exec env -i PATH=/bin "$(PATH=$PATH:/usr/sbin command -v chroot)" "$0" /bin/sh -ec "cd '/a folder/skewbench'; $1" """
 
 
-@unittest.skipUnless(
-    os.environ.get("SKEWBENCH_TEST_FULL") and ARCHIVE.exists(), "`make test-full` packs the bundle, given Open MPI"
-)
+@pytest.mark.full
+@pytest.mark.skipif(not ARCHIVE.exists(), reason="`make test-full` packs the bundle, given Open MPI")
 class BundleTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -62,14 +64,11 @@ class BundleTest(unittest.TestCase):
         self.assertLessEqual(ARCHIVE.stat().st_size, 58e6)
 
     def test_every_program_starts(self):
-        for source in (
-            path for top in ("bench", "comm", "partitions") for path in (run_tests.ROOT / top).rglob("*_main.cc")
-        ):
-            self.inside(f"LD_BIND_NOW=1 bin/{source.stem.removesuffix('_main')} --help")
-        for name in run_tests.sources(run_tests.ROOT):
-            on_gpu = name.endswith(("_cuda_test", "_cuda_mpi_test"))
-            if "cuda_on_cpu" not in name and (cuda_build.HAS_KERNELS or not on_gpu):
-                self.inside(f"LD_BIND_NOW=1 {'gpu/' * on_gpu}tests/{name} --gtest_list_tests")
+        for name in layout.PROGRAMS:
+            self.inside(f"LD_BIND_NOW=1 bin/{name} --help")
+        for program in gtest_programs.find(ROOT):
+            if not program.tests_emulator and (HAS_CUDA or not program.runs_cuda):
+                self.inside(f"LD_BIND_NOW=1 {program.path(Path(), on_gpu=True)} --gtest_list_tests")
 
     def test_two_ranks_train(self):
         self.train_as_the_readme_says()
@@ -105,8 +104,9 @@ class BundleTest(unittest.TestCase):
         self.assertRegex(text, r"/site/nvidia/cudnn/lib.* ''\n")
 
     def test_the_comparison_with_pytorch_has_its_modules(self):
+        self.assertTrue((self.bundle / "jobs/measure/pytorch_steps.py").exists())
         _, text = capture(
-            [sys.executable, "jobs/measure/bench_pytorch.py", "--device", "cuda", "--build", ".", "lenet"],
+            [sys.executable, "-S", "jobs/measure/pytorch.py", "bin/bench_train", "cuda", "32", "1", "lenet"],
             cwd=self.bundle,
             env={"PATH": os.environ["PATH"], "CUDA_VISIBLE_DEVICES": ""},
         )

@@ -1,67 +1,61 @@
-"""Tests of `make python`, with an empty module in the place of PyTorch and packages from a local folder."""
+"""Tests of `make python`, with small modules in the place of PyTorch and packages from a local folder."""
 
-import os
+import re
+import shutil
 import sys
 import zipfile
 
-from skewbench.analysis.tests.fixture import ROOT, FolderTest, capture, write_file
+import pytest
+
 from skewbench.jobs.setup import python_setup
 
 
-class PythonSetup(FolderTest):
-    prefix = "with a blank "
+def write_wheel(folder, name, version, needs=""):
+    """Writes a package whose module prints its name and version."""
+    info = f"{name}-{version}.dist-info"
+    with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-any.whl", "w") as wheel:
+        wheel.writestr(f"{name}.py", f"print('{name} {version}')")
+        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{needs}")
+        wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        wheel.writestr(f"{info}/RECORD", "")
 
-    def setUp(self):
-        super().setUp()
-        python_setup.output(sys.executable, "-m", "venv", "--without-pip", self.folder / "env")
-        self.python, self.site = self.folder / "env/bin/python", python_setup.site_packages(self.folder / "env")
-        self.wrapper = self.folder / "build/bin/python"
-        write_file(self.site / "torch.py", "__version__ = '2.5.0'")
 
-    def set_up(self, *options, **variables):
-        return capture(
-            [sys.executable, "-m", "skewbench.jobs.setup.python_setup", "--build", self.folder / "build", *options],
-            cwd=ROOT,
-            env={**os.environ, "PYTHONPATH": "", "PIP": "no", **variables},
-        )
+def test_packages_are_added_once_and_none_is_replaced(clone, call):
+    pytest.importorskip("ensurepip")
+    write_wheel(clone, "torch", 1, "Requires-Dist: nvidia-cudnn\n")
+    write_wheel(clone, "pandas", 2, "Requires-Dist: numpy>=2\n")
+    for name, version in (("pandas", 1), ("numpy", 1), ("numpy", 2)):
+        write_wheel(clone, name, version)
+    for name, wanted in (("requirements", "numpy==1"), ("pytorch", "torch==1"), ("pytorch_tasks", "pandas")):
+        (clone / f"jobs/setup/{name}.txt").write_text(wanted)
+    call("make", "python", f"PYTHON3={sys.executable}", PIP_NO_INDEX="1", PIP_FIND_LINKS=clone.as_uri())
+    assert "installing" not in call("make", "python", PIP_NO_INDEX="1")
+    assert call("build/bin/python", "-c", "import skewbench, torch, numpy, pandas") == "torch 1\nnumpy 1\npandas 1\n"
 
-    def wheel(self, name, version, needs=""):
-        path, info = self.folder / f"{name}-{version}-py3-none-any.whl", f"{name}-{version}.dist-info"
-        with zipfile.ZipFile(path, "w") as wheel:
-            wheel.writestr(f"{name}.py", f"print('{name} {version}')")
-            wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{needs}")
-            wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
-            wheel.writestr(f"{info}/RECORD", "")
-        return path
 
-    def test_missing_packages_are_added_and_none_is_replaced(self):
-        if "--python" not in capture([sys.executable, "-m", "pip", "--help"])[1]:
-            self.skipTest("this pip cannot install for another interpreter")
-        with zipfile.ZipFile(self.wheel("numpy", 1)) as wheel:
-            wheel.extractall(self.site)
-        for package in (("numpy", 2), ("pandas", 1), ("pandas", 2, "Requires-Dist: numpy>=2\n"), ("cloudpickle", 1)):
-            self.wheel(*package)
-        _, said = self.set_up("--python", self.python, PIP="", PIP_NO_INDEX="1", PIP_FIND_LINKS=self.folder.as_uri())
-        self.set_up("--for-tests")  # keeps the choice
-        for python in (self.python, self.wrapper):
-            self.assertEqual(
-                capture([python, "-c", "import skewbench, numpy, pandas"]), (0, "numpy 1\npandas 1\n"), said
-            )
+def test_the_pytorch_of_a_cluster_module_is_kept(clone, call):
+    (clone / "modules").mkdir()
+    (clone / "modules/torch.py").write_text("print('of the cluster')")
+    call("make", "python", "PIP=no", f"PYTHON3={sys.executable}", PYTHONPATH=str(clone / "modules"))
+    moved = (clone / "build").rename(clone / "moved")
+    assert call(moved / "bin/python", "-c", "import skewbench, torch") == "of the cluster\n"
 
-    def test_a_read_only_environment_stays_untouched_and_its_path_is_kept(self):
-        write_file(self.site / "read_only.pth", "import os; os.access = lambda *_: False")  # root could write anywhere
-        write_file(self.folder / "modules/of_cluster.py", "")
-        self.set_up("--python", self.python, PYTHONPATH=str(self.folder / "modules"))
-        self.assertFalse((self.site / "skewbench.pth").exists())
-        moved = (self.folder / "build").rename(self.folder / "moved")
-        self.assertEqual(capture([moved / "bin/python", "-c", "import skewbench, torch, of_cluster"]), (0, ""))
 
-    def test_without_pytorch_only_the_tests_go_on(self):
-        (self.site / "torch.py").unlink()
-        for option, code, sentence in (
-            (f"--python={self.python}", 1, "named 'torch'"),
-            ("--python=absent", 1, "not a program"),
-            ("--for-tests", 0, "skipped: PIP=no"),
-        ):
-            self.assertRegex("%d %s" % self.set_up(option), rf"\A{code} python: .*{sentence}.*\n\Z")
-        self.assertFalse(self.wrapper.exists())
+def test_without_pytorch_there_is_no_interpreter_for_tasks(clone, call, python):
+    next(clone.glob("build/venv/lib/*/site-packages/their_packages.pth")).unlink()
+    (clone / "build/bin").mkdir()
+    (clone / "build/bin/python").touch()
+    assert re.match(r"python: there is no PyTorch, and PIP=no", call("make", "python", fails=True))
+    assert not (clone / "build/bin/python").exists()
+
+
+@pytest.mark.skipif(not shutil.which("gcc"), reason="there is no gcc")
+def test_the_stub_replaces_a_library_of_nvidias(folder, call):
+    (folder / "torch/lib").mkdir(parents=True)
+    (folder / "cuda.c").write_text("int cudaMalloc(void) { return 0; }")
+    (folder / "torch.c").write_text("int cudaMalloc(void); int allocate(void) { return cudaMalloc(); }")
+    call(*"gcc -shared -fPIC cuda.c -Wl,--default-symver,-soname,libcudart.so.13 -o cuda.so".split())
+    call(*"gcc -shared -fPIC torch.c cuda.so -o torch/lib/libtorch.so".split())
+    python_setup.build_cuda_stub(folder)
+    script = "import ctypes; print(ctypes.CDLL('torch/lib/libtorch.so').allocate())"
+    assert call(sys.executable, "-c", script, LD_LIBRARY_PATH="nvidia/cu13/lib") == "100\n"
