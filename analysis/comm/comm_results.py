@@ -12,6 +12,7 @@ from skewbench import Error
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
 SIZE_UNITS = {"GB": 10**9, "MB": 10**6, "kB": 10**3, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "B": 1}
+TIME_UNITS = {"s": 1, "ms": 1e-3, "us": 1e-6}
 
 
 @dataclass
@@ -50,10 +51,8 @@ def size_text(count: int) -> str:
 
 def time_text(seconds: float) -> str:
     """Formats a time with three digits: 4.04 ms."""
-    value, unit = seconds, "s"
-    for smaller in ("ms", "us"):
-        if value < 0.9995:
-            value, unit = 1000 * value, smaller
+    unit = next((name for name, size in TIME_UNITS.items() if seconds >= 0.9995 * size), "us")
+    value = seconds / TIME_UNITS[unit]
     if value < 9.995:
         return f"{value:.2f} {unit}"
     if value < 99.95:

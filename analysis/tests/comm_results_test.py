@@ -5,8 +5,8 @@ from pathlib import Path
 import h5py
 import numpy as np
 
+from skewbench import Error
 from skewbench.analysis.comm import comm_figure, comm_results, compare_comm
-from skewbench.analysis.runs.results_file import UnreadableResult
 from skewbench.analysis.tests.fixture import FolderTest
 
 
@@ -95,16 +95,11 @@ class CommResultsTest(FolderTest):
     def test_rejects_other_files(self):
         for content in (b"", b"text"):
             (self.folder / "x.h5").write_bytes(content)
-            self.assertRaises(UnreadableResult, comm_results.read, self.folder / "x.h5")
+            self.assertRaises(Error, comm_results.read, self.folder / "x.h5")
         lacking = [{name: value for name, value in row().items() if name != "transport"}]
         self.assertRaisesRegex(
-            UnreadableResult, "its rows have no transport", comm_results.read, write(self.folder / "x.h5", lacking)
+            Error, "its rows have no transport", comm_results.read, write(self.folder / "x.h5", lacking)
         )
-
-    def test_reads_the_old_name_of_the_transport_column(self):
-        old = row()
-        old["way"] = old.pop("transport")
-        self.assertEqual(comm_results.read(write(self.folder / "x.h5", [old])).rows, [row()])
 
     def test_rows_without_bandwidth_are_drawn_and_named(self):
         none = {"bandwidth": float("nan"), "limit_share": float("nan"), "touched_bytes": 0, "hidden_share": 0.5}

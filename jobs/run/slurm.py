@@ -289,7 +289,7 @@ def _job_arrays(cases: list[Case], cluster: Cluster, folder: Path, most_ranks: i
 
 def _use_cluster_build(case: Case, cluster: Cluster) -> None:
     """This node's driver has named the case. The one built for the cluster's nodes runs it."""
-    if case.build.resolve() != BUILD.resolve() or cluster.build == BUILD:
+    if case.build != BUILD or cluster.build == BUILD:
         return
     case.build = cluster.build
     python = BUILD / "bin/python"

@@ -15,7 +15,7 @@ SHORT = ("--seconds", "0.001")
 
 class BenchCommTest(FolderTest):
     def run_on(self, ranks, *options, before=""):
-        """Returns the exit codes of all ranks, stdout and stderr. Each rank first runs the shell commands in `before`."""
+        """Returns all exit codes, stdout and stderr. Each rank first runs the shell commands in `before`."""
         codes = self.folder / "codes"
         codes.unlink(missing_ok=True)
         script = f"{before}\n{shlex.join([str(PROGRAM), *options])}; echo $? >>{shlex.quote(str(codes))}"
@@ -25,8 +25,7 @@ class BenchCommTest(FolderTest):
             cwd=self.folder,
             env=launch.environment(),
             text=True,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
+            capture_output=True,
             timeout=60,
         )
         return [int(code) for code in codes.read_text().split()], done.stdout, done.stderr
@@ -110,9 +109,8 @@ class BenchCommTest(FolderTest):
             ("baseline", "4.1GB", "below 2 GiB"),
             ("auto", "100TB", "memory"),
         ):
-            codes, output, errors = self.run_on(2, "--workers", "2", "--ways", transport, "--sizes", size)
+            codes, output, errors = self.run_on(2, "--workers", "2", "--transports", transport, "--sizes", size)
             self.assertEqual(codes, [0, 0], output + errors)
-            self.assertEqual(errors.count("--ways is now called --transports"), 1)
             self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
 
     def test_invalid_options(self):
@@ -132,7 +130,8 @@ class BenchCommTest(FolderTest):
         self.rejected("is written TOPOLOGY/nWORKERS", "--case", "ring")
 
     def test_edge_lists_that_differ_are_found_before_the_first_exchange(self):
-        by_rank = 'rank=${OMPI_COMM_WORLD_RANK:-$PMI_RANK}; mkdir -p $rank; cd $rank; printf "0 1\\n1 2\\n%s 3\\n" $rank >edges.txt'
+        by_rank = "rank=${OMPI_COMM_WORLD_RANK:-$PMI_RANK}; mkdir -p $rank; cd $rank; "
+        by_rank += 'printf "0 1\\n1 2\\n%s 3\\n" $rank >edges.txt'
         self.rejected(
             "the ranks see different edges", "--topologies", "file:edges.txt", "--workers", "4", before=by_rank
         )

@@ -2,11 +2,12 @@
 
 import json
 import subprocess
-import unittest
 from pathlib import Path
 
+import h5py
+import pytest
+
 from skewbench.analysis.tests.fixture import BUILD, ROOT, FolderTest
-from skewbench.jobs.gpu import cuda_build
 
 ROW = "relu/forward/lenet.relu1/n:8/host/own/hot"
 
@@ -37,8 +38,6 @@ class BenchKernelsTest(FolderTest):
         self.assertEqual((header["schema"], row["case"], row["verdict"]), (1, ROW, verdict))
         self.assertLessEqual(row["t_min_s"], row["t_p50_s"])
         self.assertEqual(row["least_bytes_read"], 4 * 8 * 6272)
-        import h5py
-
         with h5py.File(f"{out}.h5") as file:
             self.assertEqual(file["rows/case"][0].decode(), ROW)
             self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
@@ -60,7 +59,7 @@ class BenchKernelsTest(FolderTest):
         self.assertIn("a.x: unknown operation fold", self.refused("--shapes", str(self.folder)))
         self.assertIn("cannot be written", self.refused("--only", ROW, "--out", "/proc/none/rows"))
 
-    @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+    @pytest.mark.cuda
     def test_translated_kernels_give_counts_but_no_timings(self):
         counts = self.folder / "counts.json"
         done = run(
@@ -85,7 +84,7 @@ class BenchKernelsTest(FolderTest):
             self.assertEqual(case["launches"][0]["bytes_written"], case["least_bytes_written"])
         self.assertIn("there is no GPU here", self.refused("--needs-gpu", program="cuda_on_cpu/bin/bench_kernels"))
 
-    @unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+    @pytest.mark.cuda
     def test_large_rows_are_skipped_for_translated_kernels(self):
         done = run(
             "cuda_on_cpu/bin/bench_kernels",

@@ -3,8 +3,6 @@
 BuildTest checks the real kernels. If nvcc is installed, a missing tool or build is a failure.
 """
 
-import contextlib
-import io
 import json
 import tempfile
 import unittest
@@ -12,9 +10,13 @@ from collections import Counter
 from pathlib import Path
 from unittest import mock
 
+import pytest
+from click.testing import CliRunner
+
+from skewbench import Error
 from skewbench.analysis import gpu_model
 from skewbench.analysis.tests.fixture import BUILD, ROOT, FolderTest, write_file
-from skewbench.jobs.gpu import cuda_build, cuda_report, cuda_resources, cuda_tools, ptx_text, sass
+from skewbench.jobs.gpu import cuda_report, cuda_resources, cuda_tools, ptx_text, sass
 
 SASS = """
     .section    .text._Z1fPf,"ax",@progbits
@@ -176,7 +178,7 @@ class ReadersTest(FolderTest):
             self.assertEqual(cuda_tools.short_name(long), short)
 
     def test_a_missing_tool_is_reported(self):
-        with self.assertRaisesRegex(cuda_tools.ToolError, "no_such_tool was not found next to nvcc"):
+        with self.assertRaisesRegex(Error, "no_such_tool was not found next to nvcc"):
             cuda_tools.find_tool("no_such_tool", [])
 
     def test_a_tool_in_a_wheel(self):
@@ -262,7 +264,7 @@ class RulesTest(FolderTest):
         self.assertEqual(len(cuda_resources.load_expectations(self.folder)[1]), 1)
 
 
-@unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+@pytest.mark.cuda
 class BuildTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -281,14 +283,13 @@ class BuildTest(unittest.TestCase):
     def test_both_tables_as_json(self):
         with (
             tempfile.TemporaryDirectory() as folder,
-            contextlib.redirect_stdout(io.StringIO()) as printed,
             mock.patch.object(
                 cuda_resources, "read_build", return_value=[kernel for kernel in self.kernels if kernel.code]
             ),
         ):
             path = Path(folder) / "report.json"
-            code = cuda_report.main(["--build", str(self.build), "--json", str(path)])
+            done = CliRunner().invoke(cuda_report.main, ["--json", str(path)])
             report = json.loads(path.read_text())
-        self.assertEqual(code, 0, printed.getvalue()[-500:])
+        self.assertEqual(done.exit_code, 0, done.output[-500:])
         loads = [kernel["code"]["loads"] for kernel in report["kernels"] if kernel["name"] == "add_kernel<2>"]
         self.assertTrue(loads and all(set(widths) == {"16", "4"} for widths in loads), loads)

@@ -5,14 +5,15 @@ import re
 import signal
 import subprocess
 import sys
-import unittest
 from pathlib import Path
 
-from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture, wait_for, write_file
-from skewbench.jobs.gpu import cuda_build, gpu_run
-from skewbench.jobs.run import launch
+import pytest
 
-ROOT = gpu_run.ROOT
+from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture, wait_for, write_file
+from skewbench.jobs.gpu import gpu_run
+from skewbench.jobs.run import launch
+from skewbench.paths import ROOT
+
 TEST = "../gpu/tests/kernels/conv2d/conv2d_cuda_test"
 HANG = 'echo last words; setsid sleep 100 & echo $! >"$GPU_DAY_BUILD/child"; wait'
 
@@ -123,13 +124,12 @@ class GpuDayTest(FolderTest):
         self.assertEqual((self.out / "README.md").read_text(), "mine")
 
 
-@unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+@pytest.mark.cuda
 class CommandsTest(FolderTest):
-    """Needs "bin/train", "bin/bench_train" and "bin/bench_kernels"."""
-
     def setUp(self):
         super().setUp()
-        self.commands = capture([sys.executable, "-m", gpu_run.__name__, BUILD, "--list"], cwd=ROOT)[1]
+        listing = ["bench", "gpu", "--list", "--phases", "train,kernels,steps,pytorch,ncu"]
+        self.commands = capture([sys.executable, "-m", "skewbench", *listing])[1]
 
     def test_the_programs_object_only_to_the_missing_device(self):
         commands = set(re.findall(r'"\$build"/bin/.*|^"\$python".*lenet', self.commands, re.M))
@@ -149,3 +149,11 @@ class CommandsTest(FolderTest):
         names, driver = re.findall(r"regex:(\w+)", self.commands), (BUILD / "bin/train").read_bytes()
         self.assertEqual(len(names), 8)
         self.assertEqual([name for name in names if not re.search(rf"{name}\w*_kernel".encode(), driver)], [])
+
+
+def test_the_list_of_tests_begins_with_kernels_and_gives_mpi_tests_their_ranks(tmp_path):
+    gpu_run.write_test_list(tmp_path)
+    lines = (tmp_path / "gpu/tests.txt").read_text().splitlines()
+    assert lines[0].startswith("kernels/")
+    assert {len(line.split()) for line in lines if "_mpi_test" in line} == {2}
+    assert not [line for line in lines if "cuda_on_cpu" in line]

@@ -1,5 +1,7 @@
-"""Tests training on several hosts, which jobs/measure/hosts.py makes on this machine: the same bits as on one host, a slow link, a killed rank,
-a host that is cut off, and a resume on fewer hosts."""
+"""Tests training on several hosts, which jobs/measure/hosts.py makes on this machine.
+
+They cover the bits, a slow link, a killed rank, a host that is cut off, and fewer hosts at a resume.
+"""
 
 import contextlib
 import os
@@ -17,8 +19,17 @@ import h5py
 from skewbench.analysis.tests.fixture import BUILD, ROOT, capture, wait_for
 from skewbench.jobs.measure import hosts
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_killed_test import ENDLESS, rank_of
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, RunTest, contents, words
+from skewbench.jobs.tests.train.helpers import (
+    COMMAND,
+    ENDLESS,
+    SECONDS,
+    SMALL,
+    TRAIN,
+    RunTest,
+    contents,
+    rank_of,
+    words,
+)
 
 # A vector has 134 KB, which is more than Open MPI sends without a handshake.
 WIDE = {"dataset": "synthetic:16x16x1,4,192,40", "epochs": "6steps", "eval-every": "3steps", "exchange": "auto"}
@@ -39,7 +50,7 @@ def environment_of(path):
 
 
 def workers_in(report):
-    """The workers that a hang report names, be it "worker 3 waits for worker 4 (...)" or a list of neighbours that may be late."""
+    """The workers that a hang report names, as one that waits for another or as neighbours that may be late."""
     without_amounts = re.sub(r"\d+ bytes|for [\d.]+ s", "", report)
     return {int(number) for number in re.findall(r"\d+", without_amounts)}
 
@@ -127,19 +138,7 @@ class Faults(HostsTest):
 
     def test_a_host_that_is_cut_off_is_named_and_the_command_ends(self):
         cluster = self.make_hosts(2, rate="10mbit")
-        command = [
-            sys.executable,
-            ROOT / "jobs/train",
-            "--build",
-            BUILD,
-            "--ranks",
-            "2",
-            *words(ENDLESS),
-            "--patience",
-            "3",
-            "--out",
-            self.folder / "cut_off.h5",
-        ]
+        command = [*COMMAND, "--ranks", "2", *words(ENDLESS), "--patience", "3", "--out", self.folder / "cut_off.h5"]
         process = subprocess.Popen(
             command,
             env=os.environ | {"MPIRUN": shlex.join(cluster.launcher(TRAIN).command)},
@@ -198,7 +197,7 @@ class Benchmark(HostsTest):
 
 class Command(HostsTest):
     def command(self, *arguments):
-        return [sys.executable, str(ROOT / "jobs/measure/hosts.py"), *arguments]
+        return [sys.executable, "-m", hosts.__name__, *arguments]
 
     def test_two_run_side_by_side_and_a_killed_one_leaves_nothing(self):
         script = "readlink /proc/self/ns/net; exec sleep 1000"
@@ -222,10 +221,10 @@ class Command(HostsTest):
     def test_a_wrong_rate_gets_one_sentence(self):
         code, output = capture(self.command("--hosts", "1", "--rate", "1gbot", "--", "true"))
         self.assertEqual(code, 1)
-        self.assertRegex(output, r"\Ahosts.py: .*1gbot.*\n\Z")
+        self.assertRegex(output, r"\Ahosts: .*1gbot.*\n\Z")
 
     def test_forbidden_namespaces_are_a_reason_to_skip(self):
-        ask = f"from jobs import hosts; print(hosts.missing({str(TRAIN)!r}))"
+        ask = f"from skewbench.jobs.measure import hosts; print(hosts.missing({str(TRAIN)!r}))"
         _, output = capture(
             ["setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", sys.executable, "-c", ask], cwd=ROOT
         )

@@ -1,10 +1,10 @@
-"""Runs the ReFrame checks with the example configuration, locally and through Slurm. They need "bin/comm_bench", "bin/bench_train" and
-"bin/bench_kernels". A host kernel replaces the GPU kernels."""
+"""Runs the ReFrame checks with the example configuration, here and through Slurm. A host kernel replaces the GPU's."""
 
 import json
 import os
 import re
 import runpy
+import shutil
 import sys
 import unittest
 from pathlib import Path
@@ -12,22 +12,23 @@ from pathlib import Path
 from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture
 from skewbench.jobs.dev import slurm_on_host
 from skewbench.jobs.run import launch
+from skewbench.paths import ROOT
 
-CHECKS = Path(__file__).resolve().parent / "reframe"
-REFRAME = Path(sys.executable).parent / "reframe"
+CHECKS = ROOT / "jobs/reframe"
+REFRAME = Path(shutil.which("reframe") or Path(sys.executable).parent / "reframe")
 KERNEL = "relu/forward/lenet.relu1/n8/host/own/hot"
 SETTINGS = {
     "build": BUILD,
     "bench_train.executable_opts": "--training,--model=lenet,--repetitions=1",
-    "bench_kernels.executable_opts": f"--shapes={CHECKS.parents[1]}/bench/kernels/shapes,--only={KERNEL.replace('/n', '/n:')},"
-    "--min-time=0.001,--out=rows",
+    "bench_kernels.executable_opts": f"--shapes={ROOT}/bench/kernels/shapes,"
+    f"--only={KERNEL.replace('/n', '/n:')},--min-time=0.001,--out=rows",
 }
 
 
 @unittest.skipUnless(REFRAME.is_file(), f"no ReFrame: {sys.executable} -m pip install -r jobs/setup/reframe.txt")
 class ReframeTest(FolderTest):
     def check(self, partition, environment, nodes=1, **changes):
-        """Runs the checks on SYSTEM:PARTITION of site.py with `changes` applied. Returns the exit code and the output."""
+        """Runs the checks on SYSTEM:PARTITION of site.py with `changes`. Returns the exit code and the output."""
         site = runpy.run_path(str(CHECKS / "site.py"))["site_configuration"]
         for system in site["systems"]:
             for one in system["partitions"]:
@@ -48,7 +49,7 @@ class ReframeTest(FolderTest):
                 *(f"--setvar={name}={value}" for name, value in {**SETTINGS, "nodes": nodes}.items()),
             ],
             cwd=self.folder,
-            env={**environment, "HOME": str(self.folder), "TMPDIR": str(self.folder)},
+            env={**environment, "HOME": str(self.folder), "TMPDIR": str(self.folder), "PYTHONPATH": ""},
         )
 
     def assert_figures(self, output, **more):
@@ -83,7 +84,7 @@ class ReframeTest(FolderTest):
     def test_on_two_slurm_nodes(self):
         if why := slurm_on_host.missing():
             self.skipTest(why)
-        with slurm_on_host.Cluster(self.folder, nodes=2, cpus=1) as cluster:
+        with slurm_on_host.LocalSlurm(self.folder, nodes=2, cpus=1) as cluster:
             code, output = self.check(
                 "cluster:cpu",
                 cluster.environment,

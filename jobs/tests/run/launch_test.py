@@ -1,4 +1,4 @@
-"""Tests launching "bin/train" with hardware threads, taskset, Slurm allocations, CPU quotas, GPUs and a small /dev/shm."""
+"""Tests launching with hardware threads, taskset, Slurm allocations, CPU quotas, GPUs and a small /dev/shm."""
 
 import math
 import os
@@ -16,7 +16,7 @@ import h5py
 from skewbench import Error
 from skewbench.analysis.tests.fixture import ROOT, FolderTest, write_file
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import SECONDS, SMALL, TRAIN, words
+from skewbench.jobs.tests.train.helpers import COMMAND, SECONDS, SMALL, TRAIN, words
 
 CPUS = sorted(os.sched_getaffinity(0))
 ONE_TASK = {"SLURM_JOBID": "1", "SLURM_JOB_ID": "1", "SLURM_NODELIST": os.uname().nodename, "SLURM_TASKS_PER_NODE": "1"}
@@ -29,11 +29,11 @@ int cuDeviceGetCount(int* count) { return *count = strlen(getenv("CUDA_VISIBLE_D
 
 class Machines(FolderTest):
     def train(self, *options, prefix=(), **variables):
-        """Runs jobs/train. Returns `ranks`, `cores` and `oversubscribed` of its result."""
+        """Runs `skewbench train`. Returns `ranks`, `cores` and `oversubscribed` of its result."""
         out = Path(tempfile.mkdtemp(dir=self.folder)) / "x.h5"
         environment = {name: value for name, value in os.environ.items() if name not in launch.PLACES} | variables
         done = subprocess.run(
-            [*prefix, ROOT / "jobs/train", "--build", TRAIN.parents[1], *words(SMALL), *options, "--out", out],
+            [*prefix, *COMMAND, *words(SMALL), *options, "--out", out],
             env=environment,
             capture_output=True,
             text=True,
@@ -152,23 +152,23 @@ class Machines(FolderTest):
             LD_LIBRARY_PATH=f"{self.folder}:{os.environ.get('LD_LIBRARY_PATH', '')}",
         )
 
-        def launched(visible, script, *options):
+        def launched(visible, *arguments):
             subprocess.run(
-                [sys.executable, ROOT / "jobs" / script, "--build", TRAIN.parents[1], *options],
+                [sys.executable, "-m", "skewbench", *arguments],
                 capture_output=True,
-                env=environment | {"CUDA_VISIBLE_DEVICES": visible},
+                env=environment | {"CUDA_VISIBLE_DEVICES": visible, "SKEWBENCH_WORK": str(self.folder)},
                 timeout=SECONDS,
             )
-            return (self.folder / "mpirun.seen").read_text().strip()
+            seen = (self.folder / "mpirun.seen").read_text().strip()
+            (self.folder / "mpirun.seen").unlink()
+            return seen
 
         self.assertEqual(launched("0,2,5", "train", "--device", "cuda"), "3 any")
         self.assertEqual(launched("", "train", "--device", "cuda"), "1 any")
         self.assertEqual(launched("0,1,2,3,4", "train", "--device=cuda", "--workers", "4"), "4 any")
         self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, launch.cores())} ob1")
-        self.assertEqual(
-            launched("0,1,2,3,4", "sweep.py", "run", self.folder / "gpu.toml", "--results", self.folder), "5 any"
-        )
-        self.assertEqual(launched("0,2,5", "bench_comm.py", "--memory", "host,device"), "3 any")
+        self.assertEqual(launched("0,1,2,3,4", "sweep", "run", self.folder / "gpu.toml"), "5 any")
+        self.assertEqual(launched("0,2,5", "bench", "comm", "--memory", "host,device"), "3 any")
 
 
 class Leftovers(unittest.TestCase):
@@ -176,7 +176,7 @@ class Leftovers(unittest.TestCase):
 
     def make_folder(self, then="pass", prefix=()):
         """Makes a process folder in another process, which `then` goes on. Returns that process and the folder."""
-        code = f"from jobs import launch; print(launch.process_folder('/dev/shm'), flush=True); {then}"
+        code = f"from {launch.__name__} import process_folder; print(process_folder('/dev/shm'), flush=True); {then}"
         process = subprocess.Popen(
             [*prefix, sys.executable, "-c", code], cwd=ROOT, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
@@ -201,7 +201,7 @@ class Choices(unittest.TestCase):
     def test_ranks_are_bound_where_each_thread_has_a_core(self):
         def options(*own, **how):
             with (
-                mock.patch.multiple(launch, cores=lambda: 4, _owns_cpuset=lambda: True),
+                mock.patch.multiple(launch, cores=lambda: 4, owns_cpuset=lambda: True),
                 mock.patch.dict(os.environ, clear=True),
             ):
                 return " ".join(launch.Launcher(["mpirun", *own], launch.OPENMPI).start([], **how)[3 + len(own) :])

@@ -1,0 +1,100 @@
+"""Tests `skewbench bench`: its ranks, files and figures, dry runs, and job scripts."""
+
+import os
+import re
+
+import pytest
+
+from skewbench.analysis.comm import comm_results
+from skewbench.analysis.tests.fixture import write_file
+from skewbench.jobs.measure import pytorch, train
+from skewbench.paths import BUILD
+
+ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
+PROGRAMS = {
+    "comm": r"-np \d+ .*/bin/comm_bench ",
+    "kernels": r"/bin/bench_kernels .*--place host",
+    "train": r"-np 2 .*/bin/bench_train --training",
+    "pytorch": r"pytorch.py \S+/bin/bench_train (host|cuda) 32 15",
+    "gpu": r"GPU_DAY_MPIRUN=.*/gpu_day --full",
+}
+
+
+def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
+    output = cli("bench", "comm", "--quick", "--seconds", "0.001", **ONE_CORE).stdout
+    assert "16 workers on 2 MPI ranks" in output
+    assert re.search(r"neighbour collectives( +[\d.]+ [um]?s\*){2}\n", output), output
+    assert "oversubscribed" in output
+    assert max(map(len, output.splitlines())) <= 80
+    assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 10
+
+
+def test_a_result_is_drawn_and_can_be_compared(cli):
+    output = cli("bench", "comm", "--workers", "2", "--ranks", "1,2", "--sizes", "4,4KB", "--seconds", "0.001").stdout
+    result = re.search(r"^result: (results/bench/comm-\S+)\.h5$", output, re.MULTILINE)[1]
+    assert re.findall(r"figure: (.*)", output) == [f"{result}_gossip_ranks{ranks}.svg" for ranks in (1, 2)]
+    comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
+    assert len(re.findall(r"^[12]/4 k?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
+
+
+def test_one_rank_is_timed_only_on_request_and_with_a_note(cli):
+    assert "one rank sends no messages" in cli("bench", "comm", "--ranks", "1", "--dry-run").stderr
+    assert " -np 2 " in cli("bench", "comm", "--dry-run", **ONE_CORE).stdout
+
+
+def test_a_failure_of_the_program_is_the_exit_code(cli):
+    assert "did you mean 'gossip'" in cli("bench", "comm", "--operations", "gosip", code=1).stderr
+
+
+def test_kernels_are_timed_from_any_folder(cli, tmp_path):
+    output = cli("bench", "kernels", "--only", "relu/forward/lenet.relu1/n:8/.*own/hot", "--min-time", "0.001").stdout
+    assert re.search(r"^(PASSED|NOISY) ", output, re.MULTILINE), output
+    assert len(list(tmp_path.glob("results/bench/kernels-*.h5"))) == 1
+
+
+@pytest.mark.parametrize("where", [(), ("--cluster", "jobs/clusters/cpu.toml")], ids=["here", "cluster"])
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where):
+    output = cli("bench", name, "--dry-run", *where, SKEWBENCH_BUILD=str(tmp_path / "build")).stdout
+    assert re.search(PROGRAMS[name], output), output
+    assert ("#SBATCH" in output) == bool(where)
+    assert os.listdir(tmp_path) == []
+
+
+@pytest.mark.parametrize(
+    "options, allocation, line",
+    [
+        ("", "--nodes=1 --ntasks-per-node=32", "--ntasks=32 .* --workers=32 --transports"),
+        ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .* --workers=128 --out"),
+        ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
+        ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
+        ("--nodes 2 --workers 8,64", "--nodes=2 --ntasks-per-node=4", "--ntasks=8 .* --workers 8,64 --out"),
+    ],
+)
+def test_a_job_has_the_ranks_and_enough_workers(cli, tmp_path, options, allocation, line):
+    write_file(tmp_path / "cluster.toml", 'time = "10:00"\nranks-per-node = 32\nlauncher = "srun"\n')
+    script = cli("bench", "comm", "--cluster", "cluster.toml", "--dry-run", *options.split()).stdout
+    assert f"#SBATCH {allocation} " in script
+    assert re.search(f"^srun {line}", script, re.MULTILINE), script
+
+
+def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():
+    turn = {"fp32": 0.002, "tf32": 0.001}
+    for precision in ("fp32", "tf32"):
+        for layout in pytorch.LAYOUTS:
+            turn[layout, "eager", precision] = turn[layout, "graph", precision] = 0.1
+        turn["channels_last", "graph", precision] = 0.001
+    turn["contiguous_format", "eager", "fp32"] = 0.008
+    turn["channels_last", "eager", "tf32"] = 0.005
+    rows = pytorch.rows("lenet", {"norm": "group"}, [turn], "cuda", 32)
+    assert [" ".join(row.split()) for row in rows] == [
+        "lenet/group fp32 16000 4000 4.00 32000 0.50",
+        "lenet/group tf32 32000 6400 5.00 32000 1.00",
+    ]
+
+
+@pytest.mark.full
+@pytest.mark.skipif(train.task_python() != str(BUILD / "bin/python"), reason="no PyTorch: make python")
+def test_a_network_is_timed_beside_pytorch(cli):
+    output = cli("bench", "pytorch", "lenet5", "--device", "host", "--repetitions", "1").stdout
+    assert re.search(r"^lenet5/\w+( +[\d.]+){5}$", output, re.MULTILINE), output
