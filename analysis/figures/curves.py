@@ -14,7 +14,7 @@ from skewbench.analysis.report import methods
 from skewbench.analysis.report.result_table import Cell, Grid
 from skewbench.analysis.runs.results_file import Run
 
-PANEL_WIDTH = 2.7  # inches; two panels fill the text width of a paper
+PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
 MOST_MARKERS = 12  # on one curve
 
 
@@ -70,7 +70,7 @@ def draw(curves: list[Curve], across: Quantity, up: Quantity) -> plt.Figure | No
     for curve in curves:
         by_title[curve.skew + f", {curve.workers} workers" * has_several_sizes].append(curve)
 
-    width = PANEL_WIDTH if len(by_title) in (1, 2, 4) else 2
+    width = PANEL_WIDTHS.get(len(by_title), 2)
     figure, panels, columns = figure_style.panels(len(by_title), across.label, width=width, height=2.2, sharey=True)
     for panel, (title, members) in zip(panels, by_title.items()):
         panel.set_title(title)

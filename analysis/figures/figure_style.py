@@ -83,7 +83,6 @@ COLOURS = {
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
-NAME_HEIGHT = 0.19  # inches from one entry of a legend to the next
 
 
 def look_of(algorithm: str, variant: int = 0) -> dict:

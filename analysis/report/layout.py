@@ -109,10 +109,6 @@ def wrap(text: str, head: str = "", width: int = WIDTH) -> str:
     )
 
 
-def hanging(head: str, text: str, width: int = WIDTH) -> list[str]:
-    return wrap(text, head, width).splitlines()
-
-
 def as_text(block: Block, width: int = WIDTH) -> str:
     """Returns plain text. A table wider than `width` is cut into parts, each of which repeats the labels."""
     parts = []

@@ -10,8 +10,6 @@ from dataclasses import dataclass
 import numpy as np
 
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
-from skewbench.analysis.runs.outcome import same_value as same  # noqa: F401
-from skewbench.analysis.runs.outcome import task_name as task_name
 from skewbench.analysis.runs.results_file import Run
 
 METRICS = {"mean": "mean worker", "worst": "worst worker", "average": "averaged model", "top5": "mean worker's top 5"}
