@@ -79,7 +79,7 @@ def write_example(
 ):
     """Writes one file into `folder` and returns its path.
 
-    `accuracy` holds fractions, [evaluations, evaluated workers], starting at epoch 0. Top-5 errors are half of the top-1 errors.
+    `accuracy` holds fractions, [evaluations, evaluated workers], from epoch 0. Top-5 errors are half of top-1 errors.
     An epoch has 10 steps and takes i + 1 virtual seconds on worker i. The last two rows use the full test set.
     Each worker sends `payload_per_step` bytes per step, unless `payload` gives cumulative bytes, [rows, workers].
     `recorded` is {name: (description, values [rows, workers])}. `state` is complete, running or interrupted.

@@ -1,177 +1,214 @@
-"""Tests the round trip between runs and CSV lines, and tables and reports built from lines alone."""
+"""Tests the round trip between runs and stored rows, and the tables and reports that are built from them."""
 
 import concurrent.futures
+import csv
+import dataclasses
 
 import numpy as np
+import pytest
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.figures import figures
-from skewbench.analysis.papers import claims, published
-from skewbench.analysis.report import layout, report_html, result_table, table
-from skewbench.analysis.runs import stored, sweep_cases
-from skewbench.analysis.runs.results_file import read_run
-from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.tests.example_results import ExampleRuns
+from skewbench.analysis.papers import comparison, metrics, published, tables
+from skewbench.analysis.report.result_table import Grid
+from skewbench.analysis.runs import results_file, stored, sweep_cases
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.analysis.tests.example_results import write_example
 
+pytestmark = pytest.mark.usefixtures("no_runs")
 ACCURACY = [[0.1, 0.1, 0.1], [0.2, 0.3, 0.7]]
 
 
-class LinesTest(ExampleRuns):
-    def setUp(self):
-        super().setUp()
-        self.path = self.runs / "runs.csv"
+@pytest.fixture
+def make_run(tmp_path):
+    """Returns a Run of two workers. Takes the arguments of write_example()."""
 
-    def run_of(self, accuracy=ACCURACY, options=None, **more):
-        """Returns a Run that leaves no file."""
-        path = self.write(accuracy, {key: str(value) for key, value in (options or {}).items()}, **more)
-        run = read_run(path)
-        path.unlink()
-        return run
+    def make(accuracy=ACCURACY, options=None, **more):
+        texts = {name: str(value) for name, value in (options or {}).items()}
+        path = write_example(tmp_path / "scratch", {"workers": "2"} | texts, accuracy=accuracy, **more)
+        return results_file.read_run(path)
 
-    def add(self, run):
-        stored.append(self.path, stored.line_of(run))
+    return make
 
-    def rows(self, name):
-        block = table.published_block(name, self.runs, lines=self.path)
-        self.assertLessEqual(max(map(len, layout.as_text(block).splitlines())), 80)
-        return {tuple(row[: block.labels]): row[block.labels + 1 :][:2] for row in block.rows}
 
-    def test_the_first_line_of_a_case_gives_the_numbers_of_its_run(self):
-        options = {"dataset": "file:Ann's birds.h5@12345678"}
-        run = self.run_of(options=options, average=[0.1, 0.9])
-        self.add(run)
-        self.add(self.run_of([[0.1], [0.5]], options))
-        (case,) = stored.cases(self.path).values()
-        self.assertEqual(case.options["dataset"], options["dataset"])
-        for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
-            self.assertAlmostEqual(claims.number_of(case.run, metric), claims.number_of(run, metric), msg=metric)
+def test_the_first_run_of_a_case_counts_and_keeps_its_numbers(make_run):
+    options = {"dataset": "file:Ann's birds.h5@12345678"}
+    run = make_run(options=options, average=[0.1, 0.9])
+    stored.add("s", run)
+    stored.add("s", make_run([[0.1], [0.5]], options, started="2001-01-01T00:00:00Z"))
+    assert len(stored.runs("s")) == 2
+    (outcome,) = stored.outcomes().values()
+    assert outcome.options["dataset"] == options["dataset"]
+    for metric in ("accuracy", "worst", "average", "payload@35", "steps", "virtual_seconds"):
+        assert metrics.value_of(outcome.run, metric) == pytest.approx(metrics.value_of(run, metric)), metric
 
-    def test_a_line_of_a_star_keeps_both_directions(self):
-        run = self.run_of()
-        run.topology["name"], run.rows["payload_bytes"][-1] = "star", (300, 20)
-        self.assertEqual(stored.run_of(stored.line_of(run)).payload_up_and_down()[-1].tolist(), [20, 300])
 
-    def test_saving_adds_each_run_once(self):
-        files = [self.write(ACCURACY, {"skew": skew}) for skew in ("iid", "label:100")]
-        for chosen in (files[:1], files):
-            stored.save(self.path, sweep_cases.load_runs(chosen, "").cases)
-        self.assertEqual(len(stored.read(self.path)), 2)
-        self.assertEqual([case.numbers("worst") for case in sweep_cases.load_runs([self.path], "").cases], [20, 20])
+def test_a_star_keeps_both_directions(make_run):
+    run = make_run()
+    run.topology["name"] = "star"
+    run.rows["payload_bytes"][-1] = 300, 20
+    stored.add("s", run)
+    assert stored.runs()[0].payload_up_and_down()[-1].tolist() == [20, 300]
 
-    def test_a_repeat_may_differ_in_time_but_not_in_one_bit(self):
-        line, run = stored.line_of(self.run_of()), self.run_of(seconds_per_row=77)
-        self.assertTrue(stored.same_digits(line, stored.line_of(run)))
-        run.rows["loss"][1, 1] = np.nextafter(run.rows["loss"][1, 1], 1)
-        self.assertFalse(stored.same_digits(line, stored.line_of(run)))
 
-    def test_writers_lose_no_line_and_a_damaged_one_is_named(self):
-        with concurrent.futures.ThreadPoolExecutor(4) as pool:
-            list(pool.map(self.add, [self.run_of()] * 12))
-        self.assertEqual(len(stored.read(self.path)), 12)
-        self.path.write_text(self.path.read_text() + "<<<<<<< HEAD\n")
-        with self.assertRaisesRegex(Error, "line 14 of .* is damaged"):
-            stored.read(self.path)
+def test_each_run_is_added_once_to_the_file_of_its_sweep(make_run):
+    runs = [make_run(options={"skew": skew}) for skew in ("iid", "label:100")]
+    for run in [runs[0], *runs]:
+        stored.add("s", run)
+    stored.add("other", make_run(options={"seed": 2}))
+    assert (len(stored.runs("s")), len(stored.outcomes("other")), len(stored.outcomes())) == (2, 1, 3)
+    shown = sweep_cases.load_runs([stored.FOLDER / "s.csv"], "").cases
+    assert [outcome.numbers("worst") for outcome in shown] == [20, 20]
 
-    def test_joined_files_are_read_and_incomplete_lines_are_rejected(self):
-        line = stored.line_of(self.run_of([[0.1] * 16], {"workers": 16}))
-        stored.append(self.path, line)
-        self.path.write_text(2 * self.path.read_text())
-        self.assertEqual(stored.read(self.path), [line, line])
-        for damage in ({"core_seconds": ""}, {"options": line["options"][:-1]}, {"options": "workers=16"}):
-            self.path.unlink()
-            stored.append(self.path, line | damage)
-            self.assertRaisesRegex(Error, "line 2 of .* is damaged", stored.read, self.path)
 
-    def test_a_line_replaces_an_outdated_result_but_not_a_current_one(self):
-        self.add(self.run_of(build="older"))
-        for more, accuracy in (({"build": "older"}, 40), ({}, 90)):
-            self.write([[0.1], [0.9]], **more)
-            (case,) = stored.merge(self.sweep({}).cases, stored.cases(self.path))
-            self.assertEqual((case.state, case.numbers("mean")), ("PASSED", accuracy))
+def test_an_installed_suite_reads_its_own_runs_before_the_users(make_run, tmp_path, monkeypatch):
+    stored.add("s", make_run())
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "own")
+    stored.add("s", make_run([[0.1], [0.9]]))
+    stored.add("s", make_run([[0.1], [0.9]], {"seed": 2}))
+    assert [outcome.numbers("mean") for outcome in stored.outcomes("s").values()] == [40, 90]
 
-    def test_seeds_on_their_own_splits_fill_a_table_and_a_report(self):
-        sweep = published.SWEEPS / "dpa-fashion-mnist.toml"
-        for options in sweep_file.stated_cases(sweep):
-            if options["algorithm"] in ("d_psgd", "d2") and options["skew"] == "split:dpa-0.01" and options["seed"] < 3:
-                seed = options["seed"]
-                after = {"accuracy_after_gossip": ("", [[np.nan] * 16] * 6 + [[0.84 + seed / 1000] * 16])}
-                run = self.run_of(
-                    [[0.1], [0.1], [0.5], [0.5], [0.5], [0.5], [1]],
-                    {**options, "skew": f"file:dpa-0.01-seed{seed}.h5@{seed:08}"},
-                    recorded=after,
-                )
-                run.rows["full"][-5:] = 1
-                self.add(run)
-        rows = self.rows("dpa-fashion-mnist")
-        self.assertEqual(rows["DSGD", "0.01"], ["60.0 ± 0.00 n=3", "OFF"])
-        self.assertEqual(rows["DSGD, averaged", "0.01"], ["84.1 ± 0.10 n=3", "UNDECIDED"])
-        self.assertEqual(
-            [rows[label, "0.01"][1] for label in ("D2, lazy weights", "tracking")], ["unpublished", "NOT RUN"]
-        )
-        view = result_table.Grid(sweep_cases.load_sweep(sweep, self.runs, self.runs / "no driver", self.path).cases)
-        self.assertEqual((result_table.tally(view.cases), view.skews), ("6 PASSED", ["split:dpa-0.01"]))
-        self.assertIsNotNone(figures.accuracy_against_payload(view))
 
-    def test_runs_at_chance_level_count_and_are_shown_as_failed(self):
-        stated = [
-            options
-            for options in sweep_file.stated_cases(published.SWEEPS / "dpa-fashion-mnist.toml")
-            if options["algorithm"].startswith(("dpa", "d2"))
-            and options["skew"] == "split:dpa-0.01"
-            and options["seed"] < 3
-        ]
-        for options in stated:
-            accuracy = (0.7, None, 0.8)[options["seed"]] or 1 / self.run_of().class_histogram.shape[1]
-            run = self.run_of(
-                [[accuracy]] * 7,
-                {**options, "skew": f"file:dpa-0.01-seed{options['seed']}.h5@0000000{options['seed']}"},
-            )
+def test_a_run_is_found_by_the_id_of_its_file_and_an_ambiguous_id_is_refused(make_run, monkeypatch):
+    runs = [make_run(options={"seed": seed}) for seed in (1, 2)]
+    for run in runs:
+        stored.add("s", run)
+    assert stored.find(runs[1].path.stem[-8:]).case == runs[1].case
+    with pytest.raises(Error, match="no stored run has the ID 00000000"):
+        stored.find("00000000")
+    monkeypatch.setattr(results_file, "run_id", lambda name: "00000000")
+    with pytest.raises(Error, match="ambiguous.*seed1.*seed2"):
+        stored.find("00000000")
+
+
+def test_a_repeat_may_differ_in_time_but_not_in_one_bit(make_run):
+    stored.add("s", make_run())
+    (first,) = stored.runs()
+    repeat = make_run(seconds_per_row=77)
+    assert stored.differences(first, repeat) == []
+    repeat.rows["loss"][1, 1] = np.nextafter(repeat.rows["loss"][1, 1], 1)
+    assert stored.differences(first, repeat) == ["digest"]
+
+
+def test_writers_lose_no_row_and_a_damaged_one_is_named(make_run):
+    run = make_run()
+    repeats = [dataclasses.replace(run, started=str(number)) for number in range(12)]
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(stored.add, ["s"] * 12, repeats))
+    assert len(stored.runs()) == 12
+    with open(stored.FOLDER / "s.csv", "a") as file:
+        file.write("<<<<<<< HEAD\n")
+    with pytest.raises(Error, match="line 14 of .*s.csv is damaged"):
+        stored.runs()
+
+
+def test_joined_files_are_read_and_incomplete_rows_are_rejected(make_run):
+    stored.add("s", make_run([[0.1] * 16], {"workers": 16}))
+    row = stored.runs()[0].row
+    path = stored.FOLDER / "s.csv"
+    path.write_text(2 * path.read_text())
+    assert [run.row for run in stored.runs()] == [row, row]
+    for damage in ({"core_seconds": ""}, {"options": row["options"][:-1]}, {"options": "workers=16"}):
+        with open(path, "w", newline="") as file:
+            csv.writer(file).writerows([stored.COLUMNS, (row | damage).values()])
+        with pytest.raises(Error, match="line 2 of .* is damaged"):
+            stored.runs()
+
+
+def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run, no_runs):
+    defaults = {"workers": 2, "epochs": 3}
+    file = SweepFile({"name": "s", "reason": "r", "defaults": defaults, "grid": [{"seed": [1, 2, 3, 4]}]})
+    cases = file.sweep().cases
+    for case in cases[:3]:
+        stored.add("another", dataclasses.replace(make_run(options={"seed": case.options["seed"]}), case=case.text))
+    own = write_example(no_runs / "s", {"workers": "2"}, accuracy=[[0.1], [0.9]], build="older")
+    assert results_file.read_run(own).case == cases[0].text
+    (no_runs / "s" / f"{cases[2].stem}.log").write_text("# 2026-01-01T00:00:00Z exit 1\n")
+    sweep = sweep_cases.load_sweep(file)
+    shown = [(outcome.state, outcome.numbers("mean")) for outcome in sweep.cases]
+    assert shown == [("OUTDATED", 90), ("PASSED", 40), ("PASSED", 40), ("MISSING", None)]
+    assert sweep.notes[0].startswith(f"FAILED here, so its stored run is shown: {cases[2].name}")
+
+
+def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
+    runs = []
+    for path in (paths.ROOT / "results/stored").glob("*.csv"):
+        runs += stored.read(path)
+    assert len({run.id for run in runs}) == len({run.name for run in runs}) > 3000
+    # A renamed option or a changed default would orphan them. Published splits need a dataset.
+    samples = {run.sweep: run for run in runs if not run.config["skew"].startswith("file:")}.values()
+    grid = [run.sweep_options() for run in samples]
+    cases = SweepFile({"name": "s", "reason": "r", "grid": grid}).cases(grid)
+    assert [case.text for case in cases] == [run.case for run in samples]
+
+
+def table_rows(name):
+    """Returns {(rate, ROW/COLUMN): {column: text}} of a published table."""
+    table = published.load_table(name)
+    results = comparison.compare(table, comparison.runs_of(table))
+    return {(result.rate, result.cell.name): tables.judgement_texts(result.judgement) for result in results}
+
+
+def store_dpa(make_run, algorithms, curve_of_seed, recorded_of_seed=lambda seed: None):
+    """Stores three seeds of these algorithms at alpha 0.01, each on its own split. Returns the sweep file."""
+    (file,) = published.sweep_files("dpa-fashion-mnist")
+    for options in file.stated_cases():
+        seed = options["seed"]
+        if options["algorithm"].partition(":")[0] in algorithms and options["skew"] == "split:dpa-0.01" and seed < 3:
+            own_split = {"skew": f"file:dpa-0.01-seed{seed}.h5@{seed:08}"}
+            run = make_run(curve_of_seed(seed), options | own_split, recorded=recorded_of_seed(seed))
             run.rows["full"][-5:] = 1
-            self.add(run)
-        block = table.published_block("dpa-fashion-mnist", self.runs, lines=self.path)
-        rows = {row[0]: dict(zip(block.header, row)) for row in block.rows if row[1] == "0.01"}
-        self.assertEqual(
-            [rows[label]["failed"] for label in ("DPA", "D2, lazy weights", "tracking")], ["1 of 3", "1 of 3", ""]
-        )
-        mean = (70 + 100 / run.class_histogram.shape[1] + 80) / 3
-        self.assertEqual(rows["DPA"]["difference"].split()[0], f"{mean - 83.15:+.2f}")
+            stored.add(file.name, run)
+    return file
 
-    def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(self):
-        options = {
-            "dataset": "quadratics",
-            "algorithm": "relaysgd",
-            "topology": "chain",
-            "workers": 6,
-            "momentum": 0,
-            "weight-decay": 0,
-        }
-        for seed, rate, rows in (
-            (1, 2 * 0.78125, 3),
-            (2, 2 * 0.8984375, 3),
-            (2, 2 * 0.78125, 2),  # the rate of another seed
-            (12, 2 * 0.8984375, 3),
-        ):  # the paper has 10 seeds, so this one takes the second rate again
-            self.add(
-                self.run_of(
-                    [[np.nan]] * 9,
-                    {**options, "seed": seed, "lr": rate},
-                    lowest_loss=3,
-                    loss_of_average=[3 + 6e-7] * rows + [3 + 4e-7] * (9 - rows),
-                )
-            )
-        self.assertEqual(stored.read(self.path)[0]["step"], "0 30 80")
-        rows = self.rows("relaysum-figure2")
-        self.assertEqual(
-            [rows["RelaySGD, chain", "6", rate][0] for rate in ("same", "own")], ["30.0 ± 0.00 n=3", "20.0 n=1"]
-        )
-        sweep = sweep_cases.SweepResults("s", self.folder, list(stored.cases(self.path).values()))
-        self.assertIn("0123abc", report_html.page(sweep, result_table.Grid(sweep.cases), [], "", []))
 
-    def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(self):
-        run = self.run_of(
-            [[0.1], [0.7], [0.8]], sweep_file.stated_cases(published.SWEEPS / "fedavg-fashion-mnist.toml")[0]
-        )
-        run.rows["epoch"] *= 10.005
-        self.add(run)
-        rows = self.rows("fedavg-fashion-mnist")
-        self.assertEqual([rows[f"round {number}", "iid"][0] for number in (1, 2, 3)], ["70.0 n=1", "80.0 n=1", "nan"])
+def test_seeds_on_their_own_splits_fill_a_table_and_a_report_without_a_driver(make_run, tmp_path, monkeypatch):
+    def after_gossip(seed):
+        return {"accuracy_after_gossip": ("", [[np.nan] * 16] * 6 + [[0.84 + seed / 1000] * 16])}
+
+    monkeypatch.setattr(paths, "BUILD", tmp_path / "no build")
+    monkeypatch.setattr(paths, "WORK", tmp_path)
+    file = store_dpa(make_run, ("d_psgd", "d2"), lambda seed: [[0.1]] * 2 + [[0.5]] * 4 + [[1]], after_gossip)
+    rows = {cell: (texts["ours"], texts["verdict"]) for (_, cell), texts in table_rows(file.name).items()}
+    assert rows["DSGD/0.01"] == ("60.0 ± 0.00 n=3", "OFF")
+    assert rows["DSGD, averaged/0.01"] == ("84.1 ± 0.10 n=3", "UNDECIDED")
+    assert rows["D2, lazy weights/0.01"][1] == "unpublished"
+    assert "tracking/0.01" not in rows
+    grid = Grid(sweep_cases.load_sweep(file).cases)
+    assert [outcome.state for outcome in grid.cases] == ["PASSED"] * 6
+    assert {outcome.options["skew"] for outcome in grid.cases} == {"split:dpa-0.01"}
+    assert figures.by_bytes(grid) is not None
+
+
+def test_runs_at_chance_level_count_and_are_shown_as_failed(make_run):
+    store_dpa(make_run, ("dpa", "d2"), lambda seed: [[(0.7, 0.1, 0.8)[seed]]] * 7)
+    rows = {cell: texts for (_, cell), texts in table_rows("dpa-fashion-mnist").items()}
+    assert rows["DPA/0.01"]["failed"] == rows["D2, lazy weights/0.01"]["failed"] == "1 of 3"
+    assert rows["DPA/0.01"]["difference"].split()[0] == f"{(70 + 10 + 80) / 3 - 83.15:+.2f}"
+
+
+def test_quadratics_keep_their_steps_at_published_and_at_tuned_rates(make_run):
+    options = {"dataset": "quadratics", "algorithm": "relaysgd", "topology": "chain", "workers": 6}
+    options |= {"momentum": 0, "weight-decay": 0}
+    first_rate, second_rate = 2 * 0.78125, 2 * 0.8984375
+    for seed, rate, evaluations in (
+        (1, first_rate, 3),
+        (2, second_rate, 3),
+        (2, first_rate, 2),  # the rate of another seed
+        (12, second_rate, 3),  # the paper has 10 seeds, so this one takes the second rate again
+    ):
+        losses = [3 + 6e-7] * evaluations + [3 + 4e-7] * (9 - evaluations)
+        run = make_run([[np.nan]] * 9, options | {"seed": seed, "lr": rate}, lowest_loss=3, loss_of_average=losses)
+        stored.add("relaysum-figure2", run)
+    assert stored.runs()[0].row["step"] == "0 30 80"
+    rows = table_rows("relaysum-figure2")
+    assert [rows[rate, "RelaySGD, chain/6"]["ours"] for rate in ("same", "own")] == ["30.0 ± 0.00 n=3", "20.0 n=1"]
+
+
+def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):
+    (file,) = published.sweep_files("fedavg-fashion-mnist")
+    run = make_run([[0.1], [0.7], [0.8]], file.stated_cases()[0])
+    run.rows["epoch"] *= 10.005
+    stored.add(file.name, run)
+    rows = {cell: texts["ours"] for (_, cell), texts in table_rows(file.name).items()}
+    assert [rows[f"round {number}/iid"] for number in (1, 2, 3)] == ["70.0 n=1", "80.0 n=1", "nan"]

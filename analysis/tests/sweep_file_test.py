@@ -1,0 +1,50 @@
+"""Tests sweep files as data. jobs/tests/run/sweep_test.py has the messages about invalid files."""
+
+import pytest
+
+from skewbench import Error, paths
+from skewbench.analysis.sweeps import sweep_file
+
+TUNED = {
+    "name": "s",
+    "reason": "r",
+    "tune": {"lr": [0.01, 0.1], "seed": 9},
+    "grid": [{"skew": ["iid", "label:100"], "seed": [1, 2]}, {"skew": "iid", "seed": 1, "lr": 0.3}],
+}
+
+
+@pytest.fixture
+def half_tuned(tmp_path):
+    (tmp_path / "s.rates.toml").write_text('"skew=iid" = 0.2')
+    return sweep_file.SweepFile(TUNED, tmp_path / "s.rates.toml")
+
+
+def rates(sweep):
+    return [case.config["lr"] for case in sweep.cases]
+
+
+def test_an_untuned_case_is_refused_skipped_or_guessed(half_tuned):
+    with pytest.raises(Error, match="no learning rate has been chosen for skew=label:100"):
+        half_tuned.sweep()
+    assert rates(half_tuned.sweep(untuned="skip")) == ["0.2", "0.2", "0.3"]
+    assert rates(half_tuned.sweep(untuned="guess")) == ["0.2", "0.2", "0.01", "0.01", "0.3"]
+
+
+def test_an_overridden_rate_needs_no_tuning(half_tuned):
+    sweep = half_tuned.with_overrides(["lr=0.5"]).sweep()
+    assert (rates(sweep), sweep.merged) == (["0.5"] * 4, 1)
+    assert list(half_tuned.untuned()) == ["skew=label:100"]
+
+
+def test_only_the_names_of_cases_need_the_driver(half_tuned, tmp_path, monkeypatch):
+    monkeypatch.setattr(paths, "BUILD", tmp_path)
+    assert [options.get("lr") for options in half_tuned.stated_cases()] == [0.2, 0.2, None, None, 0.3]
+    with pytest.raises(Error, match="is not built"):
+        half_tuned.sweep(untuned="skip")
+
+
+def test_the_suites_sweeps_and_example_tasks_are_found_from_any_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    file = sweep_file.load("jobs/sweeps/diloco.toml")
+    assert file.rates_path == paths.ROOT / "jobs/sweeps/diloco.rates.toml"
+    assert file.sweep().cases[0].options["task"].startswith(f"{paths.ROOT}/bench/python/examples/gpt.py@")
