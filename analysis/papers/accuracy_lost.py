@@ -19,7 +19,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.analysis.papers import claims, metrics
 from skewbench.analysis.papers.verdict import mean_interval
-from skewbench.analysis.report import layout
+from skewbench.analysis.report import layout, methods
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.paths import ROOT
@@ -181,14 +181,11 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
         figure, axes, _ = figure_style.panels(4, "skew (α: Dirichlet)", width=3.1, height=2.2, sharey=True)
         axes[0].set_yscale("symlog", linthresh=1, linscale=0.5)
         figure_style.fixed_ticks(axes[0].yaxis, [-10, -1, 0, 1, 2, 5, 10, 20, 50])
-        line_ends = {}
         for (left, right), graphs, sparse in ((axes[:2], "Ring or chain", True), (axes[2:], "Other graphs", False)):
             _draw_panel(left, by_steps, sparse, metric)
             left.set(title=f"{graphs}, equal steps ({steps:,})", ylabel="points lost (log scale above 1)")
-            line_ends[right] = _draw_panel(right, by_bytes, sparse, metric)
+            figure_style.name_lines(right, _draw_panel(right, by_bytes, sparse, metric))
             right.set_title(f"Equal bytes (at most {budget:.0f} MB a worker)")
-        for axis, ends in line_ends.items():  # only now is the shared scale settled
-            figure_style.name_lines(axis, ends)
         title = f"Accuracy lost against all-reduce by the {METRICS[metric]}: {_setup_text(by_bytes)}, 95 % bands"
         figure.text(0, 1.09, title, fontsize=10.5)
         figure.savefig(path, metadata={"Date": None} if path.suffix == ".svg" else None)
@@ -210,7 +207,8 @@ def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bo
         axis.plot(places, mean, **look)
         axis.fill_between(places, low, high, color=look["color"], alpha=0.15, linewidth=0)
         if not math.isnan(mean[-1]):
-            ends.append((places[-1], mean[-1], f"{method.algorithm}, {_short(method.topology)}", look))
+            name = f"{methods.name(method.algorithm)}, {_short(method.topology)}"
+            ends.append((places[-1], mean[-1], name, look))
     axis.axhline(0, color=figure_style.QUIET, linewidth=1)
     axis.set_xticks(places, list(map(_short, exact)))
     axis.tick_params(labelbottom=True)

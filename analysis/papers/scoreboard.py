@@ -13,6 +13,7 @@ from skewbench.analysis.papers.published import PublishedCell, PublishedTable
 from skewbench.analysis.papers.tables import data_of, unique
 from skewbench.analysis.papers.verdict import AGREES, NO_VERDICT, NOT_RUN, OFF, UNDECIDED, Judgement
 from skewbench.analysis.report.layout import Block
+from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.outcome import Outcome
 
 COUNTED = {AGREES: "agree", OFF: "off", UNDECIDED: "undecided", NOT_RUN: "not run", NO_VERDICT: "no verdict"}
@@ -104,6 +105,16 @@ def _tally(judgements: Iterable[Judgement]) -> str:
     return f"{counts[AGREES]} agree, {counts[OFF]} off, {counts[UNDECIDED]} undecided"
 
 
+def repeats_note(runs: list[stored.StoredRun]) -> str:
+    """Says how many cases were stored more than once, and how many of those gave the same bits each time."""
+    by_case = defaultdict(list)
+    for run in runs:
+        by_case[run.name].append(run)
+    repeated = [group for group in by_case.values() if len(group) > 1]
+    same = sum(not any(stored.differences(first, other) for other in others) for first, *others in repeated)
+    return f"{len(repeated)} stored cases ran again, also with later revisions: {same} gave the same bits"
+
+
 class Scoreboard:
     """The Scores of all tables. `outcomes` are those of comparison.stored_runs(). Raises Error."""
 
@@ -163,7 +174,8 @@ class Scoreboard:
                 for rate, text in RATES.items():
                     note += f". At {text}: {_tally(score.by_rate[rate] for score in twice)}"
                 notes.append(note)
-        return Block("By table", ["table", *COUNTED.values()], rows, 1, [*notes, self._left_out_note()])
+        notes += [self._left_out_note(), repeats_note(stored.runs())]
+        return Block("By table", ["table", *COUNTED.values()], rows, 1, notes)
 
     def _left_out_note(self) -> str:
         sizes = {table.name: sum(bool(cell.published) for cell in table.cells) for table in self.tables}

@@ -1,9 +1,9 @@
 """Tests estimated costs by hand, and that they name the processors behind them."""
 
-import math
-import unittest
+import pytest
 
-from skewbench.analysis.papers import costs
+from skewbench.analysis.papers import costs, tables
+from skewbench.analysis.report import layout
 
 KNOWN = costs.Costs(
     {
@@ -15,32 +15,32 @@ KNOWN = costs.Costs(
 
 
 def case(model, dataset="d"):
-    """Returns a case of 4000 samples. Its 2 workers and their average evaluate 300 samples once and 30 twice, which counts as 360."""
-    return {
-        "dataset": dataset,
-        "model": model,
-        "workers": "2",
-        "epochs": "4",
-        "eval-every": "2",
-        "eval-full": 1,
-        "eval-samples": 30,
-    }
+    """It trains on 4000 samples. Two workers and their average evaluate 300 samples once and 30 twice: 360 more."""
+    lengths = {"epochs": "4", "eval-every": "2", "eval-full": 1, "eval-samples": 30}
+    return {"dataset": dataset, "model": model, "workers": "2"} | lengths
 
 
-class CostsTest(unittest.TestCase):
-    def test_work_by_hand(self):
-        small = case("small")
-        self.assertEqual(
-            (KNOWN.samples(small), KNOWN.operations(small), KNOWN.estimate([small])), (4000, 43600, (43.6, {"A"}))
-        )
+def test_work_by_hand():
+    assert KNOWN.operations(case("small")) == 43600
+    assert KNOWN.estimate([case("small")]) == costs.Estimate(43.6, {"A"})
 
-    def test_a_sum_names_all_its_processors(self):
-        estimate = KNOWN.estimate([case("small"), case("large")])
-        self.assertEqual(estimate.text(), "an estimated 0.13 core-hours, from speeds measured on A and B")
 
-    def test_an_unmeasured_network_is_scaled_from_the_closest_and_names_its_processor(self):
-        self.assertEqual(KNOWN.estimate([case("larger")]), (872, {"B"}))
+def test_a_sum_names_all_its_processors():
+    estimate = KNOWN.estimate([case("small"), case("large")])
+    assert estimate.text() == "an estimated 0.13 core-hours, from speeds measured on A and B"
 
-    def test_an_unknown_network_or_dataset_has_no_estimate(self):
-        for unknown in (case("other"), case("small", dataset="quadratics")):
-            self.assertTrue(math.isnan(KNOWN.estimate([case("small"), unknown]).seconds), unknown)
+
+def test_an_unmeasured_network_is_scaled_from_the_closest_and_names_its_processor():
+    assert KNOWN.estimate([case("larger")]) == costs.Estimate(872, {"B"})
+
+
+@pytest.mark.parametrize("unknown", [case("other"), case("small", dataset="quadratics")])
+def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
+    assert KNOWN.estimate([case("small"), unknown]).hours == "-"
+
+
+def test_the_list_of_tables_fits_a_terminal():
+    block = tables.list_block()
+    assert ["quagmire-norms", "CIFAR-10", 48, "64", "0.31"] in block.rows
+    assert "2.6 GHz Xeon" in block.notes[0]
+    assert max(map(len, layout.as_text(block).splitlines())) <= 80

@@ -1,170 +1,192 @@
-"""Tests intervals against SciPy's values, the reading of published spreads, and how the scoreboard counts verdicts."""
+"""Tests intervals by hand and against SciPy, the reading of published spreads, and how the scoreboard counts."""
 
-import collections
+import dataclasses
 import math
-import unittest
 
-from numpy.testing import assert_allclose
+import pytest
+from pytest import approx
 
-from skewbench.analysis.papers import published, reproduction, samples, scoreboard, verdict
-from skewbench.analysis.papers.samples import Sample
+from skewbench.analysis.papers import comparison, published, scoreboard, tables, verdict
+from skewbench.analysis.papers.scoreboard import Score, Scoreboard
+from skewbench.analysis.papers.verdict import Judgement, Sample
 from skewbench.analysis.report import layout
+from skewbench.analysis.runs import stored
+
+SEVEN_FAIL = [77] * 33 + [10] * 7
 
 
-def cell_of(table, row, column):
-    return next(
-        cell for cell in published.load_table(table).cells if (cell.row_label, cell.column_label) == (row, column)
-    )
+def cell_of(table, name):
+    return next(cell for cell in published.load_table(table).cells if cell.name == name)
 
 
 def judge(cell, numbers, **more):
     return verdict.judge(cell, dict(enumerate(numbers, 1)), **more)
 
 
-class SamplesTest(unittest.TestCase):
-    def test_quantiles(self):
-        found = [samples.t_quantile(freedom) for freedom in (1, 1.1, 2, 2.5, 9, 1000)]
-        assert_allclose(found, [12.7062, 10.2768, 4.3027, 3.5747, 2.2622, 1.9623], atol=6e-5)
-
-    def test_agrees_off_or_undecided_by_hand(self):
-        ours = Sample.of([89, 90, 91])  # 90 +- 4.3027 / sqrt(3) = 2.484
-        for value, margin, wanted in (
-            (90, 2.5, "AGREES"),
-            (90, 2.4, "UNDECIDED"),
-            (91, 2.5, "UNDECIDED"),
-            (94, 1.5, "OFF"),
-            (86, 1.5, "OFF"),
-            (94, 1.6, "UNDECIDED"),
-        ):
-            self.assertEqual(samples.judge(ours, Sample(value), (-margin, margin)), wanted, (value, margin))
-        for values, wanted in (([90, math.nan], "UNDECIDED"), ([90], "UNDECIDED"), ([90, 90], "AGREES")):
-            self.assertEqual(samples.judge(Sample.of(values), Sample(90), (-1, 1)), wanted, values)
-
-    def test_seeds_needed_by_hand(self):  # 2.571 / sqrt(6) > 1 > 2.447 / sqrt(7)
-        self.assertEqual(
-            [samples.seeds_needed(Sample(mean, 1, 3), Sample(0), (-1, 1)) for mean in (0, 1, 2)], [7, None, 7]
-        )
+def texts(cell, numbers, **more):
+    return tables.judgement_texts(judge(cell, numbers, **more))
 
 
-class VerdictTest(unittest.TestCase):
-    def test_published_spreads_become_sample_deviations(self):
-        for *where, wanted in (
-            ("dpa-fashion-mnist", "DPA", "0.1", (90.13, 0.26 * 1.2247, 3)),
-            ("fedavg-fashion-mnist", "round 1", "iid", (78.5, 2.9 * 5**0.5 / 2.7764, 5)),
-            ("fedavg-fashion-mnist", "round 50", "2 classes", (71.61, 3.86, 5)),
-            ("relaysum-figure2", "D2, ring", "12", (43.1, 5.22, 10)),
-            ("qgm-introduction", "ring, 16 workers", "alpha 1", (88.88, 0, math.inf)),
-        ):
-            assert_allclose(verdict.published_sample(cell_of(*where)), wanted, rtol=1e-3, err_msg=str(where))
-
-    def test_spreads_come_from_the_columns_and_not_from_the_text(self):
-        cell = cell_of("dpa-fashion-mnist", "DPA", "0.1")
-        cell.published |= {"std_kind": "sample", "seeds": "7"}
-        self.assertEqual(verdict.published_sample(cell), (90.13, 0.26, 7))
-
-    def test_seeds_at_published_rates_get_the_two_sample_interval(self):
-        cell, steps = cell_of("relaysum-figure2", "D2, ring", "12"), [46, 35, 45, 50, 36, 42, 43, 44, 54, 49]
-        assert_allclose(
-            judge(cell, steps).difference[1:], [-9.149, 15.181], atol=0.01
-        )  # ttest_ind(equal_var=False), in % of 43.1
-        self.assertEqual(judge(cell, steps * 10).verdict, "UNDECIDED")  # more seeds than the paper has rates
-
-    def test_undecided_has_a_reason_and_a_side(self):
-        for row, numbers, wanted in (
-            ("DSGD", [85.9, 86, 86.1], ["UNDECIDED", "none: wide"]),
-            ("tracking", [83.4, 83.5, 83.6], ["UNDECIDED, lower", "none: margin"]),
-            ("QG-GUTm", [88.67, 89.67, 90.67], ["UNDECIDED", "7"]),
-        ):
-            self.assertEqual(judge(cell_of("dpa-fashion-mnist", row, "0.1"), numbers).texts()[1::3], wanted)
-
-    def test_failed_runs_count_in_the_interval_and_stand_beside_it(self):
-        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")  # 76.977 +- 3.128
-        _, word, difference, failed, _ = judge(cell, [77] * 33 + [10] * 7, failed=7).texts()
-        self.assertEqual((word, difference[:6], failed), ("OFF", "-11.70", "7 of 40"))
-
-    def test_published_divergence_agrees_if_all_runs_fail(self):
-        cell = cell_of("relaysum-chains", "D2, trees", "alpha 0.01")
-        for numbers, wanted in (([10, 10], "AGREES"), ([80, 80], "OFF"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")):
-            self.assertEqual(judge(cell, numbers, failed=numbers.count(10)).verdict, wanted, numbers)
-
-    def test_ratios_are_averaged_by_their_logarithms(self):
-        outcome = judge(cell_of("scadles-table4", "ResNet-152", "S1"), [2238, 4 * 2238], is_ratio=True)
-        self.assertEqual((outcome.ours, round(outcome.difference[0])), ("4476 n=2", 100))
+@pytest.fixture(scope="module")
+def empty_board():
+    return Scoreboard({})
 
 
-class ScoreboardTest(unittest.TestCase):
-    def test_cells_that_read_the_same_runs_count_once(self):
-        dpa, fedavg = (
-            [
-                result.cell.row_label
-                for result in scoreboard.results_of(reproduction.Comparison(published.load_table(name), []))
-            ]
-            for name in ("dpa-fashion-mnist", "fedavg-fashion-mnist")
-        )
-        self.assertEqual((len(dpa), [label for label in dpa if "averaged" in label]), (14, []))
-        self.assertEqual(fedavg, ["round 50", "round 50, BN", "round 10", "round 10"])
+def test_the_interval_of_a_mean_by_hand():
+    half = 2.7764451052 * math.sqrt(0.5)  # 1 to 5 have the variance 2.5
+    assert verdict.mean_interval([1, 2, 3, 4, 5]) == approx((3, 3 - half, 3 + half), abs=1e-9)
+    assert math.isnan(verdict.mean_interval([1]).high)
 
-    def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts(self):
-        results = scoreboard.results_of(reproduction.Comparison(published.load_table("scadles-table6"), []))
-        self.assertEqual(
-            {result.cell.row_label for result in results if result.worst.verdict == "NOT RUN"}, {"ResNet-152, more"}
-        )
 
-    def test_the_worse_verdict_of_two_rates_counts(self):
-        for same, own, wanted in (
-            ("AGREES", "OFF", "OFF"),
-            ("OFF", "UNDECIDED", "OFF"),
-            ("UNDECIDED", "AGREES", "UNDECIDED"),
-        ):
-            result = scoreboard.Result(None, None, {"same": verdict.Outcome(same), "own": verdict.Outcome(own)})
-            self.assertEqual(result.worst.verdict, wanted)
+@pytest.mark.parametrize(
+    "values, published_value, margin, wanted",
+    [
+        ([89, 90, 91], 90, 2.5, "AGREES"),  # 90 +- 4.3027 / sqrt(3) = 2.484
+        ([89, 90, 91], 90, 2.4, "UNDECIDED"),
+        ([89, 90, 91], 91, 2.5, "UNDECIDED"),
+        ([89, 90, 91], 94, 1.5, "OFF"),
+        ([89, 90, 91], 86, 1.5, "OFF"),
+        ([89, 90, 91], 94, 1.6, "UNDECIDED"),
+        ([90, math.nan], 90, 1, "UNDECIDED"),
+        ([90], 90, 1, "UNDECIDED"),
+        ([90, 90], 90, 1, "AGREES"),
+    ],
+)
+def test_agrees_off_or_undecided_by_hand(values, published_value, margin, wanted):
+    assert verdict.decide(Sample.of(values), Sample(published_value), (-margin, margin)) == wanted
 
-    def test_each_undecided_result_names_its_own_reason(self):
-        cell, wide = cell_of("relaysum-figure2", "SGP", "12"), verdict.Outcome("UNDECIDED", reason=verdict.TOO_WIDE)
-        results = [
-            scoreboard.Result(None, cell, {"same": verdict.Outcome("UNDECIDED", reason=reason), "own": wide})
-            for reason in (verdict.TOO_WIDE, verdict.AT_MARGIN, verdict.MISSED)
-        ]
-        self.assertRegex(
-            scoreboard._explain_undecided(results), r"wider.*; in 1.*too close.*at the paper's learning rates \(SGP"
-        )
 
-    def test_off_says_if_only_our_own_rates_cause_it(self):
-        cell = cell_of("relaysum-figure2", "SGP", "12")
-        for same, said in (("AGREES", True), ("OFF", False)):
-            result = scoreboard.Result(None, cell, {"same": verdict.Outcome(same), "own": verdict.Outcome("OFF")})
-            self.assertEqual("only at learning rates that we tuned" in scoreboard._why_off(result), said)
+def test_seeds_needed_by_hand():  # 2.571 / sqrt(6) > 1 > 2.447 / sqrt(7)
+    assert [verdict.seeds_needed(Sample(mean, 1, 3), Sample(0), (-1, 1)) for mean in (0, 1, 2)] == [7, None, 7]
 
-    def test_off_names_the_failed_runs(self):
-        cell = cell_of("dpa-fashion-mnist", "QG-DSGDm", "0.01")
-        result = scoreboard.Result(None, cell, {"same": judge(cell, [77] * 33 + [10] * 7, failed=7)})
-        self.assertIn("is lower at the paper's learning rates, and 7 of 40 runs fail", scoreboard._why_off(result))
 
-    def test_a_repeat_counts_only_if_all_its_lines_have_the_same_digits(self):
-        lines = [
-            collections.defaultdict(str, case=case, digest=digest)
-            for case, digest in ("a1", "b1", "c1", "a1", "b1", "b2")
-        ]
-        self.assertRegex(*scoreboard._repeats(lines), "of 2 cases .*: 1 have the same digits")
-        self.assertEqual(scoreboard._repeats(lines[:3]), [])
+@pytest.mark.parametrize(
+    "table, cell, wanted",
+    [
+        ("dpa-fashion-mnist", "DPA/0.1", (90.13, 0.26 * 1.2247, 3)),
+        ("fedavg-fashion-mnist", "round 1/iid", (78.5, 2.9 * 5**0.5 / 2.7764, 5)),
+        ("fedavg-fashion-mnist", "round 50/2 classes", (71.61, 3.86, 5)),
+        ("relaysum-figure2", "D2, ring/12", (43.1, 5.22, 10)),
+        ("qgm-introduction", "ring, 16 workers/alpha 1", (88.88, 0, math.inf)),
+    ],
+)
+def test_published_spreads_become_sample_deviations(table, cell, wanted):
+    assert dataclasses.astuple(verdict.published_sample(cell_of(table, cell))) == approx(wanted, rel=1e-3)
 
-    def test_without_runs_nothing_has_a_verdict(self):
-        board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
-        ((_, *judged, not_run, no_verdict),) = board.brief().rows
-        self.assertEqual((judged, not_run + no_verdict), ([0, 0, 0], len(board.results)))
-        rows = {row[0].strip(): row[4:6] for row in board.by_table().rows}
-        self.assertEqual(
-            [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]], [[12, 2], [12, 4], [0, 5]]
-        )
-        self.assertLessEqual(max(map(len, layout.as_text(board.by_table()).splitlines())), 80)
 
-    def test_cells_without_a_verdict_cost_nothing(self):
-        runs = {row[0]: row[1] for row in scoreboard.Scoreboard(published.ROOT / "absent.csv").missing().rows}
-        self.assertEqual(runs["quagmire-norms"], 12 * 3)
-        self.assertNotIn("qgm-introduction", runs)
+def test_spreads_come_from_the_columns_and_not_from_the_text():
+    cell = cell_of("dpa-fashion-mnist", "DPA/0.1")
+    cell.published |= {"std_kind": "sample", "seeds": "7"}
+    assert verdict.published_sample(cell) == Sample(90.13, 0.26, 7)
 
-    def test_every_cost_is_known_and_names_its_processor(self):
-        board = scoreboard.Scoreboard(published.ROOT / "absent.csv")
-        for name, _, hours, processors in board.missing().rows:
-            self.assertTrue(hours != "nan" and processors, f"training_costs.toml lacks a network of {name}")
-        self.assertRegex(board.brief().notes[0], "core-hours, from speeds measured on .*Xeon.* and .*EPYC")
+
+def test_seeds_at_published_rates_get_the_two_sample_interval():
+    cell, steps = cell_of("relaysum-figure2", "D2, ring/12"), [46, 35, 45, 50, 36, 42, 43, 44, 54, 49]
+    assert judge(cell, steps).difference[1:] == approx((-9.149, 15.181), abs=0.01)  # from ttest_ind, in % of 43.1
+    assert judge(cell, steps * 10).verdict == "UNDECIDED"  # more seeds than the paper has rates
+
+
+@pytest.mark.parametrize(
+    "row, numbers, wanted",
+    [
+        ("DSGD", [85.9, 86, 86.1], ("UNDECIDED", "none: wide")),
+        ("tracking", [83.4, 83.5, 83.6], ("UNDECIDED, lower", "none: margin")),
+        ("QG-GUTm", [88.67, 89.67, 90.67], ("UNDECIDED", "7")),
+    ],
+)
+def test_undecided_has_a_reason_and_a_side(row, numbers, wanted):
+    shown = texts(cell_of("dpa-fashion-mnist", f"{row}/0.1"), numbers)
+    assert (shown["verdict"], shown["seeds needed"]) == wanted
+
+
+def test_failed_runs_count_in_the_interval_and_stand_beside_it():
+    shown = texts(cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01"), SEVEN_FAIL, failed=7)  # 76.977 +- 3.128
+    assert (shown["verdict"], shown["difference"][:6], shown["failed"]) == ("OFF", "-11.70", "7 of 40")
+
+
+@pytest.mark.parametrize(
+    "numbers, wanted", [([10, 10], "AGREES"), ([80, 80], "OFF"), ([10, 80], "UNDECIDED"), ([10], "UNDECIDED")]
+)
+def test_published_divergence_agrees_if_all_runs_fail(numbers, wanted):
+    cell = cell_of("relaysum-chains", "D2, trees/alpha 0.01")
+    assert judge(cell, numbers, failed=numbers.count(10)).verdict == wanted
+
+
+def test_ratios_are_averaged_by_their_logarithms():
+    shown = texts(cell_of("scadles-table4", "ResNet-152/S1"), [2238, 4 * 2238], is_ratio=True)
+    assert (shown["ours"], shown["difference"][:7]) == ("4476 n=2", "+100.00")
+
+
+def counted_rows(name):
+    return [score.cell.row for score in scoreboard.scores_of(published.load_table(name), [])]
+
+
+def test_cells_that_read_the_same_runs_count_once():
+    dpa = counted_rows("dpa-fashion-mnist")
+    assert len(dpa) == 14 and not any("averaged" in row for row in dpa)
+    assert counted_rows("fedavg-fashion-mnist") == ["round 50", "round 50, BN", "round 10", "round 10"]
+
+
+def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts():
+    assert {row for row in counted_rows("scadles-table6") if "ResNet" in row} == {"ResNet-152, more"}
+
+
+@pytest.mark.parametrize(
+    "same, own, wanted", [("AGREES", "OFF", "OFF"), ("OFF", "UNDECIDED", "OFF"), ("UNDECIDED", "AGREES", "UNDECIDED")]
+)
+def test_the_worse_verdict_of_two_rates_counts(same, own, wanted):
+    assert Score(None, None, {"same": Judgement(same), "own": Judgement(own)}).worst.verdict == wanted
+
+
+@pytest.mark.parametrize(
+    "reason, wanted",
+    [(verdict.MORE_SEEDS, "wider"), (verdict.AT_MARGIN, "too close"), (verdict.MISSED, "at the paper's learning")],
+)
+def test_an_undecided_result_names_its_gravest_reason(reason, wanted):
+    by_rate = {"same": Judgement("UNDECIDED", reason=reason), "own": Judgement("UNDECIDED", reason=verdict.TOO_WIDE)}
+    assert wanted in scoreboard.explain(Score(None, None, by_rate))
+
+
+@pytest.mark.parametrize("same, is_said", [("AGREES", True), ("OFF", False)])
+def test_off_says_if_only_our_own_rates_cause_it(same, is_said):
+    score = Score(None, cell_of("relaysum-figure2", "SGP/12"), {"same": Judgement(same), "own": Judgement("OFF")})
+    assert ("only at learning rates that we tuned" in scoreboard.explain(score)) == is_said
+
+
+def test_off_names_the_failed_runs():
+    cell = cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01")
+    score = Score(None, cell, {"same": judge(cell, SEVEN_FAIL, failed=7)})
+    assert "is lower at the paper's learning rates, and 7 of 40 runs fail" in scoreboard.explain(score)
+
+
+def test_a_repeat_counts_only_if_all_its_runs_have_the_same_bits():
+    a, b, c = stored.runs("scadles-streams")[:3]
+    other_b = stored.StoredRun(b.row | {"digest": "0"}, b.path)
+    note = scoreboard.repeats_note([a, b, c, a, b, other_b])
+    assert note.startswith("2 stored cases") and note.endswith(": 1 gave the same bits")
+
+
+def test_without_runs_nothing_has_a_verdict(empty_board):
+    _, *judged, not_run, no_verdict = empty_board.brief().rows[-1]
+    assert (judged, not_run + no_verdict) == ([0, 0, 0], len(empty_board.scores))
+    block = empty_board.by_table()
+    rows = {row[0]: row[4:] for row in block.rows}
+    assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]] == [[12, 2], [12, 4], [0, 5]]
+    assert max(map(len, layout.as_text(block).splitlines())) <= 80
+
+
+def test_cells_without_a_verdict_cost_nothing(empty_board):
+    runs = {row[0]: row[1] for row in empty_board.missing().rows}
+    assert runs["quagmire-norms"] == 12 * 3
+    assert "qgm-introduction" not in runs
+
+
+def test_every_cost_is_known_and_names_its_processor(empty_board):
+    for name, _, hours, processors in empty_board.missing().rows:
+        assert hours != "-" and processors, f"training_costs.toml lacks a network of {name}"
+
+
+def test_the_reasons_account_for_every_result_that_ran():
+    block = Scoreboard(comparison.stored_runs()).overview()
+    for word, total in zip(("agree", "off", "undecided"), block.rows[-1][1:]):
+        assert sum(int(note.split()[0]) for note in block.notes if f" {word}: " in note) == total > 0

@@ -1,0 +1,41 @@
+"""Tests the commands of `skewbench paper` that only read: they need neither programs nor datasets."""
+
+import csv
+
+import pytest
+from click.testing import CliRunner
+
+from skewbench import Error
+from skewbench.jobs.commands.paper import command
+
+
+def paper(*arguments):
+    return CliRunner().invoke(command, arguments, catch_exceptions=False).output
+
+
+def test_list_as_csv_names_the_tables_and_not_the_queue():
+    names = [row["table"] for row in csv.DictReader(paper("list", "--format", "csv").splitlines())]
+    assert "relaysum-table2" in names and "queue" not in names
+
+
+def test_show_prints_the_published_number_beside_ours():
+    assert "| DSGD | 0.1 | 85.974 ± 2.374 | 86.4 ± 1.53 n=5 |" in paper(
+        "show", "dpa-fashion-mnist", "--format=markdown"
+    )
+    assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "DSGD/0.1")
+
+
+def test_the_brief_scoreboard_is_short():
+    lines = paper("scoreboard", "--brief").splitlines()
+    assert lines[0].split()[2:5] == ["agree", "off", "undecided"] and len(lines) <= 15
+
+
+def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
+    done = cli("paper", "claims", "streams", "gossip", "--figure", "claims.svg", SKEWBENCH_BUILD=str(tmp_path))
+    assert "Findings: " in done.stdout and "missing" not in done.stdout
+    assert "ScaDLES needs less time" in (tmp_path / "claims.svg").read_text()
+
+
+def test_an_unknown_claim_is_refused_with_the_known_ones():
+    with pytest.raises(Error, match="unknown claim 'stream'; known: .*streams"):
+        paper("claims", "stream")
