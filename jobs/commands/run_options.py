@@ -27,6 +27,7 @@ def check_overrides(_context: click.Context, _option: click.Parameter, texts: tu
 
 
 jobs = click.option("--jobs", type=POSITIVE, default=1, metavar="N", help="Cases side by side. [1]")
+jobs_on_all_cores = click.option("--jobs", type=POSITIVE, metavar="N", help="Cases side by side. [one per core]")
 ranks = click.option(
     "--ranks",
     type=POSITIVE,

@@ -64,9 +64,9 @@ def run(
     Results and logs go to results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
-    sweep = sweep_file.load(file, overrides).sweep()
+    sweep = sweeps.load(file, only, overrides)
     runner = Runner(Settings(jobs, ranks, timeout, again="" if again == "all" else again, store=store))
-    sweeps.run(runner, sweep, sweeps.select(sweep, only), dry_run)
+    sweeps.run(runner, sweep, dry_run)
     if not (dry_run or sweep.brief or runner.is_stopped):
         click.echo(f"For a table and figures: skewbench report {shlex.quote(file)}")
     sys.exit(runner.finish())
@@ -78,8 +78,7 @@ def run(
 @run_options.overrides
 def status(file: str, only: str, overrides: list[str]) -> None:
     """Count the cases by state, and say why some have failed."""
-    sweep = sweep_file.load(file, overrides).sweep()
-    sweeps.status(sweep, sweeps.select(sweep, only))
+    sweeps.status(sweeps.load(file, only, overrides))
 
 
 @command.command()
@@ -117,6 +116,4 @@ def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bo
 
     Cases that are running or queued are skipped, so the same command resumes.
     """
-    sweep = sweep_file.load(file, overrides).sweep()
-    sweep.cases = sweeps.select(sweep, only)
-    slurm.submit_sweep(sweep, cluster, dry_run)
+    slurm.submit_sweep(sweeps.load(file, only, overrides), cluster, dry_run)

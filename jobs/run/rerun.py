@@ -1,88 +1,46 @@
-"""Runs one line of the campaign's CSV again with the current driver, and compares the two runs (make rerun)."""
+"""Trains a stored run again with the present driver, and compares the two."""
 
-import argparse
-import subprocess
-import sys
-import tempfile
+from __future__ import annotations
+
 from pathlib import Path
 
 from skewbench import Error
 from skewbench.analysis.report import layout
-from skewbench.analysis.runs import results_file, stored
-from skewbench.analysis.sweeps import sweep_file
-from skewbench.paths import ROOT
+from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.results_file import Run
+from skewbench.analysis.runs.stored import StoredRun
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.run import launch
+from skewbench.jobs.run.runner import Runner, Task
 
-SHOWN = ("step", "accuracy_mean", "accuracy_worst", "loss_of_average", "payload_bytes")  # at the last evaluation
-ORIGIN = ("instruction_set", "compiler", "onednn")
-
-
-def run_again(line, build, data):
-    """Returns the line of another run of a line's case. Raises Error."""
-    config = stored.run_of(line).config
-    options = stored.as_options(config) | {"skew": sweep_file.stated_skew(config)} | ({"data": data} if data else {})
-    if options["skew"].startswith("split:"):
-        options["skew"] = sweep_file.split_file(options, build)
-    with tempfile.TemporaryDirectory() as folder:
-        result = Path(folder) / "rerun.h5"
-        command = [
-            sys.executable,
-            ROOT / "jobs/train",
-            "--build",
-            build,
-            *sweep_file.arguments(options),
-            "--out",
-            result,
-        ]
-        code = subprocess.run(command, stdout=subprocess.DEVNULL).returncode
-        if not result.exists():
-            raise Error(f"the driver ended with exit code {code} and no result")
-        return stored.line_of(results_file.read_run(result))
+RESULTS = ("step", "accuracy_mean", "accuracy_worst", "loss_of_average", "payload_bytes")
+ORIGIN = ("digest", "revision", "instruction_set", "compiler", "onednn")
 
 
-def compare(lines):
-    """Returns a table of the committed line and its rerun."""
-    rows = [[f"last {column}", *(line[column].split()[-1] for line in lines)] for column in SHOWN]
-    rows += [[column, *(line[column][:16] for line in lines)] for column in ("digest", "revision", *ORIGIN)]
-    return layout.Block("", ["", "committed", "now"], [row for row in rows if row[1:] != ["nan", "nan"]], 1)
+def find(prefix: str) -> StoredRun:
+    """Returns the stored run whose ID begins like this. Raises Error unless there is exactly one."""
+    ids = sorted({run.id for run in stored.runs() if run.id.startswith(prefix.lower())})
+    if len(ids) > 1:
+        raise Error(f"{len(ids)} IDs begin with '{prefix}', such as {ids[0]} and {ids[1]}; give more digits")
+    return stored.find(ids[0] if ids else prefix).run
 
 
-def main(arguments=None):
-    parser = argparse.ArgumentParser(prog="rerun", description=__doc__)
-    parser.add_argument("line", type=int, help="the line number, as `make table CELL=` prints it")
-    parser.add_argument("--file", default=stored.PATH, help="a CSV of such lines [the campaign's]")
-    parser.add_argument(
-        "--build", default="build", type=lambda text: Path(text).resolve(), help="the build folder [build]"
-    )
-    parser.add_argument("--data", help="the folder of the datasets")
-    options = parser.parse_args(arguments)
-    if not Path(options.file).is_file():
-        parser.error(f"there is no file {options.file}")
-    try:
-        lines = dict(enumerate(stored.read(options.file), 2))
-        if not (line := lines.get(options.line)):
-            raise Error(
-                f"{sweep_file.relative(options.file)} has {len(lines)} runs from line 2 on, "
-                f"and none in line {options.line}"
-            )
-        print(f"{line['case']}\ntook {line['core_seconds']} core-seconds; running it again\n", flush=True)
-        again = run_again(line, options.build, options.data)
-    except (Error, results_file.UnreadableResult, OSError) as error:
-        print(f"rerun: {error}", file=sys.stderr)
-        return 1
-    except KeyboardInterrupt:
-        return 130
-    print(layout.as_text(compare([line, again])))
-    same = stored.same_digits(line, again)
-    print(
-        layout.wrap(
-            "SAME BITS in every evaluation of every worker"
-            if same
-            else "DIFFERENT BITS. Another revision, instruction set, compiler or oneDNN may round differently; if one of them "
-            "differs, compare the change with the spread of the cell's seeds."
-        )
-    )
-    return int(not same)
+def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
+    """Returns the new run, or None if it failed or was stopped. Its files last as long as this process."""
+    content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
+    (case,) = SweepFile(content, overrides=overrides).sweep().cases
+    case.label = original.id
+    outcomes = runner.run([Task(case, Path(launch.process_folder()))])
+    return outcomes[0].run if outcomes and outcomes[0].finished else None
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def comparison(original: StoredRun, again: Run) -> layout.Block:
+    """Returns the last evaluation and the origin of both runs."""
+    before, now = original.row, stored.row_of(again)
+    rows = []
+    for column in RESULTS:
+        values = [before[column].split()[-1], now[column].split()[-1]]
+        if values != ["nan", "nan"]:
+            rows.append([f"last {column}", *values])
+    rows += [[column, before[column][:16], now[column][:16]] for column in ORIGIN]
+    return layout.Block("", ["", "stored", "now"], rows, 1)

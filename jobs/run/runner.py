@@ -30,6 +30,7 @@ from skewbench.jobs.run.progress import Bars, duration, say
 from skewbench.paths import BUILD
 
 FAILURES = ("FAILED", "UNREADABLE")
+LONG_CASE = 60  # seconds after which a log names a case that is still running
 
 
 @dataclass
@@ -79,6 +80,7 @@ class Job:
     task: Task
     attempt: Attempt
     earlier_core_seconds: float
+    is_announced: bool = False
 
     def save_cost(self) -> None:
         """Writes the processor time so far beside the log. A resumed run adds that of the attempts before it."""
@@ -180,7 +182,10 @@ class Runner:
         threads = int(case.options.get("threads", 1))
         available = launch.default_ranks(case.on_device, threads)
         share = max(1, available // sharers)
-        ranks = case.ranks or min(self.settings.ranks or task.ranks or share, int(case.config["workers"]))
+        default = task.ranks or share
+        if sharers > 1:
+            default = min(default, share)
+        ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
         bind = sharers == 1 and not self.settings.idle and ranks * threads >= launch.cores()
         command = launch.find_launcher(case.train).start(case.program(task.folder), ranks, bind, threads)
         if case.on_device and sharers > 1:
@@ -202,8 +207,7 @@ class Runner:
             if time.monotonic() >= next_check:
                 next_check = time.monotonic() + 1
                 self._check_jobs()
-                if bars.visible:
-                    bars.show(self._progress())
+                self._show_progress(bars)
             time.sleep(0.02)
 
     def _check_jobs(self) -> None:
@@ -286,6 +290,15 @@ class Runner:
 
     def _total(self) -> int:
         return len(self._outcomes) + len(self._jobs) + len(self._waiting)
+
+    def _show_progress(self, bars: Bars) -> None:
+        if bars.visible:
+            bars.show(self._progress())
+            return
+        for job in self._jobs.values():
+            if job.attempt.seconds > LONG_CASE and not job.is_announced:
+                job.is_announced = True
+                say(f"running: {job.task.case.label}; log: {job.task.file('log')}")
 
     def _progress(self) -> list[tuple[float, str]]:
         """Returns a bar for each job, and one for the whole list with an estimate of the time left."""

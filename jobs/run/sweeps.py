@@ -4,82 +4,127 @@ from __future__ import annotations
 
 import re
 import time
+from dataclasses import dataclass
 
 from skewbench import Error
 from skewbench.analysis.runs import stored, sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.sweeps import case_state
+from skewbench.analysis.runs.sweep_cases import RUNS
+from skewbench.analysis.sweeps import case_state, sweep_file
 from skewbench.analysis.sweeps.case import Case
-from skewbench.analysis.sweeps.sweep_file import Sweep
+from skewbench.analysis.sweeps.sweep_file import Sweep, SweepFile
 from skewbench.jobs.run import storing
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task, tally
-from skewbench.paths import WORK
-
-RUNS = WORK / "results/runs"
+from skewbench.jobs.run.tune import first_trials
 
 
-def select(sweep: Sweep, only: str) -> list[Case]:
-    """Returns the cases whose name matches the pattern `only`. Raises Error if there are none."""
-    cases = [case for case in sweep.cases if re.search(only, case.name)]
-    if not cases:
-        raise Error(f"no case of {sweep.name} matches '{only}'")
-    return cases
+@dataclass
+class Part:
+    """The cases of a sweep file whose names match the pattern `only`."""
+
+    file: SweepFile
+    only: str = ""
+
+    def sweep(self, untuned: str = "skip") -> Sweep:
+        """Returns the cases that have a learning rate. `untuned` is as for SweepFile.sweep()."""
+        sweep = self.file.sweep(untuned)
+        sweep.cases = [case for case in sweep.cases if re.search(self.only, case.name)]
+        return sweep
+
+    def untuned_cases(self) -> list[tuple[str, Case]]:
+        """Returns the other cases, each after the key of its missing rate. They have a stand-in for that rate."""
+        untuned = self.file.untuned()
+        choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
+        cases = self.file.cases(choice | {"lr": self.file.rates[0]} for choice in choices)
+        keys = map(self.file.rate_key, choices)
+        return [(key, case) for key, case in zip(keys, cases) if re.search(self.only, case.name)]
+
+    def searches(self) -> dict[str, dict]:
+        """Returns those of SweepFile.untuned() that the cases need."""
+        needed = {key for key, _ in self.untuned_cases()}
+        return {key: choice for key, choice in self.file.untuned().items() if key in needed}
 
 
-def tasks_of(sweep: Sweep, cases: list[Case], store: bool) -> list[Task]:
-    """Returns a task for each case. With `store`, the run is stored when it has finished."""
+def load(path: str, only: str, overrides: list[str]) -> Sweep:
+    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or a rate is missing."""
+    sweep = Part(sweep_file.load(path, overrides), only).sweep(untuned="refuse")
+    if not sweep.cases:
+        raise Error(f"no case of {path} matches '{only}'")
+    return sweep
 
-    def store_run(task: Task, outcome: Outcome) -> None:
-        if store and outcome.finished:
+
+def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
+    def store(task: Task, outcome: Outcome) -> None:
+        if runner.settings.store and outcome.finished:
             storing.store(sweep.name, outcome.run, task.core_seconds())
 
-    return [Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store_run) for case in cases]
+    return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store)
 
 
-def run(runner: Runner, sweep: Sweep, cases: list[Case], dry_run: bool = False) -> None:
-    """Runs those cases that lack a result. A runner that stores skips the stored cases, and stores all others."""
-    store = runner.settings.store
+def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
+    """Runs the cases that lack a result. A runner that stores skips the stored cases, and stores all others."""
     began = time.monotonic()
     folder = RUNS / sweep.name
-    if sweep.merged:
-        say(f"{sweep.name}: merged {sweep.merged} repeated combinations")
-    known = stored.outcomes() if store else {}
     snapshot = case_state.Folder(folder)
-    due, too_large = [], 0
-    for case in cases:
+    known = stored.outcomes() if runner.settings.store else {}
+    tasks, too_large = [], 0
+    for case in sweep.cases:
         if case.name in known:
             continue
-        outcome = sweep_cases.find_case(folder, case, snapshot)
-        known[case.name] = outcome
+        outcome = known[case.name] = sweep_cases.find_case(folder, case, snapshot)
         if (case.nodes or 1) > 1 and not outcome.complete:
             too_large += 1
-        elif store or runner.is_due(outcome) or not outcome.complete:  # the runner reports what it cannot start
-            due.append(case)
+        elif runner.settings.store or runner.is_due(outcome) or not outcome.complete:
+            tasks.append(_task(runner, sweep, case))  # if it is not due, the runner stores or explains it
+    due = [task for task in tasks if runner.is_due(known[task.case.name])]
+    if sweep.merged:
+        say(f"{sweep.name}: merged {sweep.merged} repeated combinations")
     if too_large:
         say(f"{too_large} cases need several nodes; run them with `skewbench sweep submit`")
-    tasks = tasks_of(sweep, due, store)
     if dry_run:
-        runner.print_commands([task for task in tasks if runner.is_due(known[task.case.name])])
+        runner.print_commands(due)
         return
 
-    complete = sum(known[case.name].complete for case in cases)
-    to_run = sum(runner.is_due(known[case.name]) for case in due)
-    say(f"{sweep.name}: {len(cases)} cases, {complete} with a result, {to_run} to run, in {folder}")
-    for outcome in runner.run(tasks):
-        known[outcome.name] = outcome
-    outcomes = [known[case.name] for case in cases]
+    complete = sum(known[case.name].complete for case in sweep.cases)
+    say(f"{sweep.name}: {len(sweep.cases)} cases, {complete} with a result, {len(due)} to run, in {folder}")
+    known |= {outcome.name: outcome for outcome in runner.run(tasks)}
+    outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
     outdated = sum(outcome.outdated for outcome in outcomes)
     if outdated:
-        say(f"OUTDATED: {outdated} came from other sources; --again all runs them again")
+        say(f"OUTDATED: {outdated} came from other sources; `sweep run --again all` replaces them")
 
 
-def status(sweep: Sweep, cases: list[Case]) -> None:
+def run_missing(runner: Runner, parts: list[Part]) -> None:
+    """Runs the cases that are not stored, in the order of the parts, and each once. Missing rates are tuned.
+
+    The parts form one list, so that no core waits for the last case of a part. A faulty part does not stop the others.
+    """
+    taken = set(stored.outcomes())
+    tasks = []
+    for part in parts:
+        try:
+            trials = first_trials(part.file, part.searches())
+            sweep = part.sweep()
+        except Error as error:
+            runner.fail(f"{part.file.name}: {error}")
+            continue
+        if trials:  # its cases are known only when the searches have ended
+            runner.run(tasks + trials)
+            if runner.is_stopped:
+                return
+            tasks, sweep = [], part.sweep()
+        tasks += [_task(runner, sweep, case) for case in sweep.cases if case.name not in taken]
+        taken.update(case.name for case in sweep.cases)
+    runner.run(tasks)
+
+
+def status(sweep: Sweep) -> None:
     """Prints each running, failed or interrupted case, then the totals. It opens no result file."""
     snapshot = case_state.Folder(RUNS / sweep.name)
     states = {}
-    for case in cases:
+    for case in sweep.cases:
         state, reason = snapshot.state(snapshot.find(case))
         states[case.stem] = state
         if state in ("RUNNING", "FAILED", "INTERRUPTED"):
