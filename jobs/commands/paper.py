@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import click
 
 from skewbench.analysis.report import layout
+from skewbench.jobs.commands import paper_runs, run_options
 
 format_option = click.option(
     "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
@@ -16,6 +18,10 @@ format_option = click.option(
 @click.group()
 def command() -> None:
     """Reproduce published tables and test the papers' claims."""
+
+
+command.add_command(paper_runs.run)
+command.add_command(paper_runs.queue)
 
 
 @command.command("list")
@@ -63,9 +69,21 @@ def scoreboard(brief: bool, format: str) -> None:
 
 @command.command("claims")
 @click.argument("names", nargs=-1, metavar="[NAME]...")
+@click.option("--run", is_flag=True, help="First run the cases that are missing.")
+@run_options.jobs_on_all_cores
+@run_options.overrides
+@run_options.store
 @click.option("--figure", type=click.Path(dir_okay=False, path_type=Path), help="Also draw an SVG, PDF or PNG file.")
 @format_option
-def judge_claims(names: tuple[str, ...], figure: Path | None, format: str) -> None:
+def judge_claims(
+    names: tuple[str, ...],
+    run: bool,
+    jobs: int | None,
+    overrides: list[str],
+    store: bool,
+    figure: Path | None,
+    format: str,
+) -> None:
     """Judge the papers' claims from small runs.
 
     NAME is a file of jobs/claims, without .toml. The verdicts come from the
@@ -73,7 +91,9 @@ def judge_claims(names: tuple[str, ...], figure: Path | None, format: str) -> No
     """
     from skewbench.analysis.papers import claims, claims_report
 
+    code = paper_runs.run_claims(claims.files(names), jobs, overrides, store) if run else 0
     judged = [claims.load(path) for path in claims.files(names)]
     layout.show(*claims_report.report(judged, format), format=format)
     if figure:
         claims_report.draw(judged, figure)
+    sys.exit(code)
