@@ -76,7 +76,7 @@ def run_claims(runner: Runner, paths: list[Path], overrides: list[str]) -> None:
     """Tunes the claim files, and runs the cases that their findings lack. Those of the queue are left to it."""
     files = {}
     for path in paths:
-        if claims.load(path).sweep == path:
+        if not claims.load(path).in_queue:
             files[path] = sweep_file.load(path, overrides)
     runner.run([trial for file in files.values() for trial in first_trials(file, file.untuned())])
     parts = [Part(_missing_choices(path, file)) for path, file in files.items() if not file.untuned()]

@@ -97,7 +97,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
 
 
 def run_missing(runner: Runner, parts: list[Part]) -> None:
-    """Runs the cases that are not stored, in the order of the parts, and each once. Missing rates are tuned.
+    """Runs the cases that are not stored, in the order of the parts. Missing rates are tuned.
 
     The parts form one list, so that no core waits for the last case of a part. A faulty part does not stop the others.
     """
@@ -116,7 +116,8 @@ def run_missing(runner: Runner, parts: list[Part]) -> None:
                 return
             tasks, sweep = [], part.sweep()
         tasks += [_task(runner, sweep, case) for case in sweep.cases if case.name not in taken]
-        taken.update(case.name for case in sweep.cases)
+        if runner.settings.store:  # else another sweep would not see the result
+            taken.update(case.name for case in sweep.cases)
     runner.run(tasks)
 
 

@@ -1,25 +1,35 @@
-"""Follows a cell of a published table to one of its lines, and runs that line again."""
+"""Tests `skewbench rerun` on a stored run of quadratics."""
 
-import contextlib
-import io
+import pytest
 
-from skewbench.analysis.report import table
+from skewbench import Error
 from skewbench.analysis.runs import stored
-from skewbench.analysis.tests.fixture import BUILD, FolderTest
+from skewbench.analysis.runs.results_file import read_run
+from skewbench.jobs.dev.testing import run_skewbench
 from skewbench.jobs.run import rerun
 
 
-class RerunTest(FolderTest):
-    def test_the_line_of_a_cell_gives_its_number_again_and_a_changed_line_fails(self):
-        block = table.published_block("relaysum-figure2", self.folder, lines=stored.PATH, cell="D2, ring/12")
-        *_, steps, command = block.rows[0]
-        self.assertEqual(command, "make rerun LINE=489")  # the example in the documentation
-        again = rerun.run_again(stored.read()[489 - 2], BUILD, None)
-        self.assertEqual(again["step"].split()[-1], steps)
-        path = self.folder / "runs.csv"
-        for line in (again, again | {"digest": "0"}):
-            stored.append(path, line)
-        for number, code, text in (("2", 0, "SAME BITS"), ("3", 1, "DIFFERENT BITS"), ("1", 1, "none in line 1")):
-            with contextlib.redirect_stdout(output := io.StringIO()), contextlib.redirect_stderr(output):
-                self.assertEqual(rerun.main([number, "--file", str(path), "--build", str(BUILD)]), code)
-            self.assertIn(text, output.getvalue())
+def test_a_stored_run_takes_the_same_steps_again():
+    """Another compiler or instruction set may round differently, so this does not demand the same bits."""
+    original = min(stored.runs("relaysum-figure2"), key=lambda run: run.rows["step"][-1])
+    done = run_skewbench("rerun", original.id[:7])
+    steps = str(int(original.rows["step"][-1]))
+    assert ["last", "step", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
+    assert ("SAME BITS" in done.stdout) == (done.returncode == 0)
+
+
+def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
+    cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 3, "--epochs", 7, "--out", "mine.h5")
+    run = read_run(tmp_path / "mine.h5")
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
+    stored.add("mine", run)
+    assert "SAME BITS" in cli("rerun", run.id, SKEWBENCH_WORK=str(tmp_path)).stdout
+    changed = cli("rerun", run.id, "--set", "lr=0.01", code=1, SKEWBENCH_WORK=str(tmp_path)).stdout
+    assert "DIFFERENT BITS in digest, loss_of_average" in changed
+
+
+def test_an_id_must_name_one_run():
+    with pytest.raises(Error, match="IDs begin with 'a'"):
+        rerun.find("a")
+    with pytest.raises(Error, match="no stored run has the ID xyz"):
+        rerun.find("xyz")

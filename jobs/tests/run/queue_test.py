@@ -1,0 +1,225 @@
+"""Tests `skewbench paper queue` and --store with the real driver on quadratics, and the committed queue."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from skewbench import Error, paths
+from skewbench.analysis.papers import costs
+from skewbench.analysis.runs import stored
+from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
+from skewbench.jobs.run import launch, queue, storing
+
+REVISION = "0123456789abcdef0123456789abcdef01234567"
+SWEEP = """name = "sweep{}"
+reason = "a test"
+[defaults]
+dataset = "quadratics"
+workers = 4
+momentum = 0
+epochs = 20
+[[grid]]
+{}
+"""
+ENDLESS = "epochs = 1000000\neval-every = 1000000\nworkers = 512"
+
+
+class Workplace:
+    """A folder with a queue, and a driver of a known revision."""
+
+    def __init__(self, root):
+        self.root = root
+        write_file(root / "build/bin/revision", f"{REVISION} no\n")
+        (root / "build/bin/train").symlink_to(paths.program("train"))
+        self.environment = os.environ | {"SKEWBENCH_BUILD": str(root / "build"), "SKEWBENCH_WORK": str(root)}
+
+    def write(self, *grids, more=""):
+        """Writes a queue with an item for each [[grid]]."""
+        text = ""
+        for item, grid in enumerate(grids, 1):
+            write_file(self.root / f"{item}.toml", SWEEP.format(item, grid))
+            text += f'[[part]]\nitem = {item}\nsweep = "{item}.toml"\n{more}\n'
+        write_file(self.root / "queue.toml", text)
+
+    def command(self, *options):
+        """At idle priority, the other tests would starve it."""
+        queue_options = ["--file", "queue.toml", "--priority", "normal", *options]
+        return [sys.executable, "-m", "skewbench", "paper", "queue", *queue_options]
+
+    def run(self, command, code=0):
+        actual, output = capture(command, cwd=self.root, env=self.environment)
+        assert actual == code, output
+        return " ".join(output.split())
+
+    def queue(self, *options, code=0):
+        return self.run(self.command(*options), code)
+
+    def start(self, *options):
+        return subprocess.Popen(self.command(*options), cwd=self.root, env=self.environment, stdout=subprocess.DEVNULL)
+
+    def stored(self):
+        return [run for path in sorted(self.root.glob("results/stored/*.csv")) for run in stored.read(path)]
+
+    def files(self, pattern):
+        return sorted(self.root.glob(f"results/runs/*/{pattern}"))
+
+    def rank(self):
+        """Waits for the rank of the only case, and returns its process ID."""
+        (log,) = wait_for(lambda: self.files("*.log"))
+        launcher = wait_for(lambda: re.findall(r"start pid (\d+)", log.read_text()))[-1]
+        ranks = wait_for(lambda: set(launch.session_members(int(launcher))) - {int(launcher)})
+        return min(ranks)
+
+
+@pytest.fixture
+def work(tmp_path):
+    return Workplace(tmp_path)
+
+
+def test_runs_follow_the_queue_and_are_stored_once(work):
+    work.write("seed = [3, 9, 1]", "seed = [1, 2]", "seed = 4", more="only = 'seed[1-4]'")
+    assert re.search(r" 1 0 2 0 \S+ \S+ 2 0 1 0 ", work.queue("--dry-run"))
+    assert not (work.root / "results").exists()
+    work.queue("--items", "1,2", "--jobs", "1")
+    shutil.rmtree(work.root / "results/runs")
+    assert re.search(r"^\[1/1\] PASSED .* 1 2 0 0 \S+ \S+ 2 1 0 0 \S+ \S+ 3 1 0 0 ", work.queue())
+    runs = work.stored()
+    assert [run.config["seed"] for run in runs] == list("3124")
+    assert {run.revision for run in runs} == {REVISION}
+    assert "no item '7', only 1, 2, 3" in work.queue("--items", "7", code=1)
+
+
+def test_failures_and_missing_data_do_not_stop_it(work):
+    work.write('seed = 1\ndataset = "cifar10"\ndata = "build"', "sead = 1", "seed = [1, 2]")
+    output = work.queue(code=1)
+    assert re.search("item 1 is skipped: cifar10 is missing; run .*cifar10", output)
+    assert "'sead'; did you mean 'seed'" in output
+    assert len(work.stored()) == 2
+
+
+def test_missing_rates_are_tuned_first(work):
+    work.write("seed = [1, 2]\n[tune]\nlr = [0.4, 0.8, 1.6]\nseed = 9")
+    assert " 1 0 2 1 " in work.queue("--dry-run")
+    work.queue()
+    (rate,) = read_toml(work.root / "1.rates.toml").values()
+    assert [float(run.config["lr"]) for run in work.stored()] == [rate, rate], "the trials are not stored"
+
+
+def test_every_signal_leaves_a_checkpoint_and_no_process(work):
+    work.write(ENDLESS)
+
+    def latest_step():
+        return max((int(path.stem.rpartition("-")[2]) for path in work.files("*.checkpoint")), default=0)
+
+    step = 0
+    for number, code in ((signal.SIGKILL, -9), (signal.SIGINT, 130), (signal.SIGTERM, 143)):
+        process = work.start("--set", "checkpoint-every=0.005")
+        wait_for(lambda earlier=step: latest_step() > earlier)
+        rank = work.rank()
+        process.send_signal(number)
+        assert process.wait(TIMEOUT) == code
+        wait_for(lambda rank=rank: rank not in launch.processes())
+        log = work.files("*.log")[0].read_text()
+        assert (f"resuming after step {step} " in log) == (step > 0)
+        assert ("stopped on request" in log) == (code > 0)
+        step = latest_step()
+
+
+def test_the_time_limit_stops_a_run_whose_processor_time_adds_up(work):
+    work.write(ENDLESS)
+    assert "the time is over; run the same command to resume" in work.queue("--hours", "0.0015")
+    (cost,) = work.files("*.cost")
+    assert float(cost.read_text()) > 0
+    cost.write_text("5000")
+    process = work.start()
+    wait_for(lambda: float(cost.read_text() or 0) > 5000)
+    process.terminate()
+    assert process.wait(TIMEOUT) == 143
+
+
+def test_it_runs_a_copy_of_the_driver_at_idle_priority(work):
+    work.write(ENDLESS)
+    process = work.start("--priority", "idle")
+    rank = work.rank()
+    wait_for(lambda: os.sched_getscheduler(rank) == os.SCHED_IDLE)
+    driver = re.search(r"(\S+/bin/train) ", work.files("*.log")[0].read_text())[1]
+    process.kill()
+    process.wait()
+    assert driver.startswith("/") and not driver.startswith(str(work.root))
+    wait_for(lambda: not os.path.exists(driver))
+
+
+def test_only_runs_of_a_clean_revision_are_stored(work):
+    work.write("seed = 1")
+    sweep = [sys.executable, "-m", "skewbench", "sweep", "run", "1.toml"]
+    train = work.root / "build/bin/train"
+    train.unlink()
+    shutil.copy(paths.program("train"), train)
+    write_file(train.with_name("revision"), f"{REVISION} yes\n")
+    assert "commit them and build" in work.run([*sweep, "--store"], code=1)
+    work.run(sweep)
+    write_file(train.with_name("revision"), f"{REVISION} no\n")
+    assert "not stored: " in work.run([*sweep, "--store"], code=1)
+    assert work.stored() == []
+    work.files("*.h5")[0].unlink()
+    work.run([*sweep, "--store"])
+    (cost,) = work.files("*.cost")
+    assert [run.core_seconds for run in work.stored()] == [round(float(cost.read_text()), 1)]
+
+
+@pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
+def test_new_results_leave_the_revision_clean_and_new_sources_do_not(tmp_path, monkeypatch):
+    monkeypatch.setattr(storing, "ROOT", tmp_path)
+    monkeypatch.setattr(storing, "BUILD", tmp_path / "build")
+    with pytest.raises(Error, match="this driver has none"):
+        storing.copy_driver()
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@example.org"]
+    for words in (["init"], ["commit", "--allow-empty", "--no-gpg-sign", "-m", "test"]):
+        subprocess.run([*git, *words], check=True, capture_output=True)
+    write_file(tmp_path / "results/stored/mine.csv", "")
+    assert re.fullmatch(r"\w{40,} no\n", (storing.copy_driver() / "bin/revision").read_text())
+    write_file(tmp_path / "bench/train/mine.cc", "")
+    with pytest.raises(Error, match="commit them"):
+        storing.copy_driver()
+
+
+def committed_configs(number):
+    """Returns the options of the cases of an item of jobs/papers/queue.toml, in their order."""
+    (item,) = queue.load(queue.PATH, [str(number)], [])
+    cases = []
+    for part in item.parts:
+        cases += part.sweep().cases + [case for _, case in part.untuned_cases()]
+    return [case.config for case in cases]
+
+
+def test_the_items_of_the_papers_have_their_cases_and_estimates():
+    configs = {number: committed_configs(number) for number in (5, 6, 7, 8)}
+    assert list(map(len, configs.values())) == [4 + 1, 2 * 2 * 3 * 3, 8, 4 * 2]
+    assert [config["skew"] for config in configs[7]] == ["label-mod"] * 4 + ["iid"] * 4
+    assert {config["algorithm"] for config in configs[7] if config["norm"] == "batch"} == {"fedavg"}
+    assert all(costs.Costs().estimate(of_item).seconds > 0 for of_item in configs.values())
+
+
+@pytest.mark.parametrize(("number", "count"), [(1, 1050), (2, 15), (3, 145), (4, 1470), (10, 20)])
+def test_the_other_items_have_their_cases(number, count):
+    (item,) = queue.load(queue.PATH, [str(number)], [])
+    if item.missing_data():
+        pytest.skip(item.missing_data())
+    assert len({frozenset(config.items()) for config in committed_configs(number)}) == count
+
+
+def test_figure_4_has_two_runs_in_the_authors_set_up():
+    (item,) = queue.load(queue.PATH, ["9"], [])
+    if item.missing_data():
+        pytest.skip(item.missing_data())
+    names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
+    assert [[config[name].partition("@")[0] for name in names] for config in committed_configs(9)] == [
+        ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0.9", "1940steps"],
+        ["vgg11_relaysum", "relaysum", "relaysgd", "file:relaysum-0.01-seed1.h5", "0.15", "0.9", "1940steps"],
+    ]
