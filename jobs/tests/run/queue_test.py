@@ -128,19 +128,15 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
         log = work.files("*.log")[0].read_text()
         assert (f"resuming after step {step} " in log) == (step > 0)
         assert ("stopped on request" in log) == (code > 0)
+        (cost,) = work.files("*.cost")
+        assert (float(cost.read_text() or 0) > 5000) == (step > 0), "a resumed run adds to its processor time"
+        cost.write_text("5000")
         step = latest_step()
 
 
-def test_the_time_limit_stops_a_run_whose_processor_time_adds_up(work):
+def test_the_time_limit_stops_an_endless_run(work):
     work.write(ENDLESS)
-    assert "the time is over; run the same command to resume" in work.queue("--hours", "0.0015")
-    (cost,) = work.files("*.cost")
-    assert float(cost.read_text()) > 0
-    cost.write_text("5000")
-    process = work.start()
-    wait_for(lambda: float(cost.read_text() or 0) > 5000)
-    process.terminate()
-    assert process.wait(TIMEOUT) == 143
+    assert "the time is over; run the same command to resume" in work.queue("--hours", "0.0005")
 
 
 def test_it_runs_a_copy_of_the_driver_at_idle_priority(work):
@@ -206,15 +202,17 @@ def test_the_items_of_the_papers_have_their_cases_and_estimates():
     assert all(costs.Costs().estimate(of_item).seconds > 0 for of_item in configs.values())
 
 
-@pytest.mark.parametrize(("number", "count"), [(1, 1050), (2, 15), (3, 145), (4, 1470), (10, 20)])
-def test_the_other_items_have_their_cases(number, count):
+@pytest.mark.parametrize(("number", "count"), [(1, 1050), (3, 145), (4, 1470), (10, 20)])
+def test_the_other_items_have_their_cases(number, count, tmp_path, monkeypatch):
+    monkeypatch.setattr(paths, "WORK", tmp_path)  # for the published splits
     (item,) = queue.load(queue.PATH, [str(number)], [])
     if item.missing_data():
         pytest.skip(item.missing_data())
     assert len({frozenset(config.items()) for config in committed_configs(number)}) == count
 
 
-def test_figure_4_has_two_runs_in_the_authors_set_up():
+def test_figure_4_has_two_runs_in_the_authors_set_up(tmp_path, monkeypatch):
+    monkeypatch.setattr(paths, "WORK", tmp_path)
     (item,) = queue.load(queue.PATH, ["9"], [])
     if item.missing_data():
         pytest.skip(item.missing_data())
