@@ -1,27 +1,29 @@
 """Reads batches and labels from a map-style dataset, either PyTorch's or Hugging Face's."""
 
+from __future__ import annotations
+
 import numbers
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 import torch
 from torch.utils import data
 
-from . import Error
+from skewbench import Error
 
 TARGET_KEYS = ("labels", "label", "targets", "target")
 SPOT_CHECKS = 64  # samples that must confirm a dataset's own list of targets
+SAMPLES_PER_FETCH = 64
 
 
-def check_dataset(name, dataset):
+def check_dataset(name: str, dataset: object) -> None:
     """Raises Error unless the dataset has samples that can be read by index."""
     if isinstance(dataset, Mapping):
         raise Error(
             f"{name}= is a {type(dataset).__name__} with the keys {list(dataset)[:5]}, but must be a single dataset"
         )
-    if isinstance(dataset, (str, data.IterableDataset)) or not (
-        hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")
-    ):
+    has_index = hasattr(dataset, "__len__") and hasattr(dataset, "__getitem__")
+    if isinstance(dataset, (str, data.IterableDataset)) or not has_index:
         raise Error(
             f"{name}= must be a dataset with __len__ and __getitem__, but has the type {type(dataset).__name__}"
         )
@@ -31,24 +33,29 @@ def check_dataset(name, dataset):
         raise Error(f"the {name} set has no samples")
 
 
-def fetch(dataset, indices):
+def fetch(dataset: data.Dataset, indices: list[int]) -> list:
     """Returns a list of samples, in one call if the dataset supports that."""
-    return dataset.__getitems__(indices) if getattr(dataset, "__getitems__", None) else [dataset[i] for i in indices]
+    if getattr(dataset, "__getitems__", None):
+        return dataset.__getitems__(indices)
+    return [dataset[i] for i in indices]
 
 
-def _is_array(value):
-    return _is_array(value[0]) if isinstance(value, list) and value else isinstance(value, numbers.Number)
+def _is_numeric(value: object) -> bool:
+    """Returns whether the value is a number or a nested list of numbers."""
+    while isinstance(value, list) and value:
+        value = value[0]
+    return isinstance(value, numbers.Number)
 
 
-def collate(samples, name="sample"):
-    """Stacks samples like default_collate, except that Python floats become float32 and a list of numbers counts as a tensor.
+def collate(samples: Sequence, name: str = "sample") -> object:
+    """Stacks samples like default_collate. Raises Error if their shapes differ.
 
-    Values of other types, such as strings, stay a list. Raises Error if shapes differ.
+    Python floats become float32, and a list of numbers counts as a tensor. Other values, such as strings, stay a list.
     """
     first = samples[0]
     if isinstance(first, Mapping):
         return {key: collate([sample[key] for sample in samples], f"{name}[{key!r}]") for key in first}
-    if _is_array(first) or (hasattr(first, "shape") and not isinstance(first, str)):
+    if _is_numeric(first) or (hasattr(first, "shape") and not isinstance(first, str)):
         tensors = [torch.as_tensor(sample) for sample in samples]
         shapes = sorted({tuple(tensor.shape) for tensor in tensors})
         if len(shapes) > 1:
@@ -61,34 +68,42 @@ def collate(samples, name="sample"):
     return list(samples)
 
 
-def _like(sequence, values):
-    return type(sequence)(*values) if hasattr(sequence, "_fields") else type(sequence)(values)
+def _like(sequence: Sequence, values: list) -> Sequence:
+    """Returns the values in a list, tuple or named tuple of the same type as `sequence`."""
+    if hasattr(sequence, "_fields"):
+        return type(sequence)(*values)
+    return type(sequence)(values)
 
 
-def apply(function, batch):
-    """Returns the batch with `function` applied to every tensor, and to every other object that has a method `to`."""
+def apply(function: Callable, batch: object) -> object:
+    """Returns the batch with `function` applied to every tensor, and to every other object with a method `to`."""
     if isinstance(batch, Mapping):
         return {key: apply(function, value) for key, value in batch.items()}
     if hasattr(batch, "to"):
         return function(batch)
-    return _like(batch, [apply(function, value) for value in batch]) if isinstance(batch, (tuple, list)) else batch
+    if isinstance(batch, (tuple, list)):
+        return _like(batch, [apply(function, value) for value in batch])
+    return batch
 
 
-def target_key(keys):
+def target_key(keys: Container[str]) -> str | None:
     """Returns the key that names the target, or None."""
     return next((key for key in TARGET_KEYS if key in keys), None)
 
 
-def target_of(sample):
+def target_of(sample: object) -> object:
     """Returns the target of a sample or a batch, or None."""
     if isinstance(sample, Mapping):
         return sample.get(target_key(sample))
-    return sample[-1] if isinstance(sample, (tuple, list)) and len(sample) > 1 else None
+    if isinstance(sample, (tuple, list)) and len(sample) > 1:
+        return sample[-1]
+    return None
 
 
-def _label(value):
+def _label(value: object) -> int | str | None:
     """Returns the value as an int or a string, or None if it cannot name a class."""
-    value = value.tolist() if hasattr(value, "tolist") else value
+    if hasattr(value, "tolist"):
+        value = value.tolist()
     if isinstance(value, list) and len(value) == 1:
         return _label(value[0])
     if isinstance(value, int) or (isinstance(value, float) and value.is_integer()):
@@ -96,38 +111,45 @@ def _label(value):
     return value if isinstance(value, str) else None
 
 
-def _as_list(values):
+def as_list(values: Iterable) -> list:
+    """Returns a tensor, an array or any other sequence as a list of Python values."""
     return values.tolist() if hasattr(values, "tolist") else list(values)
 
 
-def _stored(dataset, column=None):
-    """Returns a column, by default the targets, without loading samples. Returns None if the dataset keeps no such list."""
+def _stored(dataset: data.Dataset, column: str | None = None) -> list | None:
+    """Returns a column, by default the targets, without loading samples. Returns None if there is no such list."""
     if isinstance(dataset, data.Subset):
         whole = _stored(dataset.dataset, column)
-        return whole and [whole[i] for i in _as_list(dataset.indices)]
+        return whole and [whole[i] for i in as_list(dataset.indices)]
     if isinstance(dataset, data.ConcatDataset):
         parts = [_stored(part, column) for part in dataset.datasets]
-        return None if None in parts else [value for part in parts for value in part]
-    if hasattr(dataset, "column_names") and hasattr(dataset, "with_format"):
+        if None in parts:
+            return None
+        return [value for part in parts for value in part]
+    if hasattr(dataset, "column_names") and hasattr(dataset, "with_format"):  # Hugging Face
         column = column or target_key(dataset.column_names)
-        return dataset.with_format(None, columns=[column])[:][column] if column in dataset.column_names else None
+        if column not in dataset.column_names:
+            return None
+        return dataset.with_format(None, columns=[column])[:][column]
     if column or getattr(dataset, "target_transform", None):
         return None
-    values = (
-        dataset.tensors[-1]
-        if isinstance(dataset, data.TensorDataset)
-        else getattr(dataset, target_key(dir(dataset)) or "", None)
-    )
-    return _as_list(values) if hasattr(values, "__len__") and len(values) == len(dataset) else None
+    if isinstance(dataset, data.TensorDataset):
+        values = dataset.tensors[-1]
+    else:
+        values = getattr(dataset, target_key(dir(dataset)) or "", None)
+    if hasattr(values, "__len__") and len(values) == len(dataset):
+        return as_list(values)
+    return None
 
 
-def _samples(dataset):
-    for begin in range(0, len(dataset), 64):
-        yield from fetch(dataset, list(range(begin, min(begin + 64, len(dataset)))))
+def _samples(dataset: data.Dataset) -> Iterator:
+    indices = range(len(dataset))
+    for begin in indices[::SAMPLES_PER_FETCH]:
+        yield from fetch(dataset, list(indices[begin : begin + SAMPLES_PER_FETCH]))
 
 
-def _classes(dataset):
-    """Returns the targets if they are classes, and otherwise zeros. Floats count as classes only if all are 0, 1 or -1."""
+def _classes(dataset: data.Dataset) -> list[int | str]:
+    """Returns the targets if they are classes, and otherwise zeros. Floats are classes only if all are 0, 1 or -1."""
     zeros = [0] * len(dataset)
     indices = random.Random(0).sample(range(len(dataset)), min(SPOT_CHECKS, len(dataset)))
     targets = [target_of(sample) for sample in fetch(dataset, indices)]
@@ -138,21 +160,30 @@ def _classes(dataset):
     if len(labels) != len(dataset) or [labels[i] for i in indices] != seen:
         labels = [_label(target_of(sample)) for sample in _samples(dataset)]
     are_floats = isinstance(seen[0], int) and torch.as_tensor(targets[0]).is_floating_point()
-    return zeros if None in labels or (are_floats and not set(labels) <= {-1, 0, 1}) else labels
+    if None in labels or (are_floats and not set(labels) <= {-1, 0, 1}):
+        return zeros
+    return labels
 
 
-def read_labels(name, dataset, source):
-    """Returns an int or a string for each sample. `source` is as TorchTask's `labels`. Raises Error if it does not fit the dataset."""
+def _column(name: str, dataset: data.Dataset, column: str) -> list:
+    values = _stored(dataset, column)
+    if values is not None:
+        return values
+    if not isinstance(dataset[0], Mapping) or column not in dataset[0]:
+        raise Error(f"the {name} set has no column {column!r} to take labels from")
+    return [sample[column] for sample in _samples(dataset)]
+
+
+def read_labels(name: str, dataset: data.Dataset, source: Sequence | str | Callable | None) -> list[int | str]:
+    """Returns a label for each sample. `source` is as TorchTask's `labels`. Raises Error if it does not fit."""
     if source is None:
         return _classes(dataset)
     if isinstance(source, str):
-        values = _stored(dataset, source)
-        if values is None:
-            if not isinstance(dataset[0], Mapping) or source not in dataset[0]:
-                raise Error(f"the {name} set has no column {source!r} to take labels from")
-            values = [sample[source] for sample in _samples(dataset)]
+        values = _column(name, dataset, source)
+    elif callable(source):
+        values = [source(sample) for sample in _samples(dataset)]
     else:
-        values = [source(sample) for sample in _samples(dataset)] if callable(source) else _as_list(source)
+        values = as_list(source)
     if len(values) != len(dataset):
         raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} labels")
     labels = [_label(value) for value in values]

@@ -1,8 +1,10 @@
 """Turns a function or TorchTask of the running interpreter into a file for --task.
 
-The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest of the task. The
-pickle's own bytes would not do: they contain addresses, line numbers and the names of notebook cells.
+The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest
+of the task. The pickle's own bytes would not do: they contain addresses, line numbers and the names of notebook cells.
 """
+
+from __future__ import annotations
 
 import ctypes
 import hashlib
@@ -13,19 +15,20 @@ import re
 import sys
 import sysconfig
 import types
+from collections.abc import Callable
 from pathlib import Path
 
-from . import Error
+from skewbench import Error
 
 try:
     import cloudpickle
     import torch
 except ImportError as error:
     raise Error(
-        f"{sys.executable} has no {error.name}, which a task needs; see `make python` in bench/python/api.md"
+        f"{sys.executable} has no {error.name}, which a task needs; install it, or run `make python` in a clone"
     ) from None
 
-from .torch_task import TorchTask
+from skewbench.torch_task import TorchTask
 
 _FILE = """# Written by skewbench.train for the task with the digest {digest}.
 from skewbench import pickled_task
@@ -47,8 +50,8 @@ _CODE_FIELDS = (
 _INCIDENTAL = {"__firstlineno__", "__slotnames__", "_cloudpickle_submodules", "_abc_impl"}
 
 
-def write(task, folder):
-    """Writes NAME.py and NAME.pickle into `folder`, and returns the former. Raises Error if the task cannot be pickled."""
+def write(task: Callable | TorchTask, folder: Path) -> Path:
+    """Writes NAME.py and NAME.pickle into `folder`, and returns the former. Raises Error if pickling fails."""
     if isinstance(task, torch.nn.Module) or not (isinstance(task, TorchTask) or callable(task)):
         raise Error(f"task= must be a function, a TorchTask or a file name, but has the type {type(task).__name__}")
     named = task.model if isinstance(task, TorchTask) else getattr(task, "func", task)  # functools.partial
@@ -66,18 +69,20 @@ def write(task, folder):
     return path
 
 
-def load(path):
+def load(path: str) -> Callable:
     """Returns the function task(data) of a file from write(). Imports are resolved as in the process that wrote it."""
     with open(Path(path).with_suffix(".pickle"), "rb") as file:
         sys.path[:] = pickle.load(file)
         task = pickle.load(file)
-    return (lambda data: task) if isinstance(task, TorchTask) else task
+    if isinstance(task, TorchTask):
+        return lambda data: task
+    return task
 
 
 class _Pickler(cloudpickle.CloudPickler):
     """Sends code with its file name and source, so that tracebacks can quote a notebook's cells."""
 
-    def reducer_override(self, value):
+    def reducer_override(self, value: object) -> object:
         if isinstance(value, types.CodeType):
             return _load_code, (marshal.dumps(value), linecache.getlines(value.co_filename))
         return super().reducer_override(value)
@@ -89,38 +94,47 @@ def _load_code(marshalled, lines):
     return code
 
 
-def digest(value):
-    """Returns hex digits of the code and values that `value` refers to, including the source of modules that are not installed."""
+def digest(value: object) -> str:
+    """Returns a hash of the code and values that `value` refers to, with the source of the user's own modules."""
     state = hashlib.sha256()
     _Describer(types.SimpleNamespace(write=state.update), protocol=4).dump(value)
     return state.hexdigest()
 
 
-def _users_source(module):
+def _users_source(module: types.ModuleType | None) -> bytes:
     """Returns the content of a module's file, or b"" for the main script and for libraries."""
     file = getattr(module, "__file__", None) or ""
-    is_library = re.search("/(site|dist)-packages/", file) or file.startswith(
-        (sysconfig.get_path("stdlib"), str(Path(__file__).parent))
-    )
-    return b"" if is_library or not Path(file).is_file() or module.__name__ == "__main__" else Path(file).read_bytes()
+    library_folders = (sysconfig.get_path("stdlib"), str(Path(__file__).parent))
+    is_library = re.search("/(site|dist)-packages/", file) or file.startswith(library_folders)
+    if is_library or not Path(file).is_file() or module.__name__ == "__main__":
+        return b""
+    return Path(file).read_bytes()
+
+
+def _describe_code_field(field: object) -> object:
+    if isinstance(field, tuple):
+        return [digest(part) for part in field]
+    return repr(field)
+
+
+def _essential_items(attributes: dict) -> list[tuple]:
+    return [(key, attributes[key]) for key in sorted(attributes.keys() - _INCIDENTAL)]
 
 
 class _Describer(cloudpickle.CloudPickler):
-    """Visits what cloudpickle would, but writes the same bytes for equal tasks in any process. They cannot be unpickled."""
+    """Visits what cloudpickle would, but writes the same bytes for equal tasks in any process. Nothing loads them."""
 
-    def persistent_id(self, value):
-        if (
-            type(value) is str
-        ):  # pickle abbreviates repeated objects, and whether equal strings are one object is chance
+    def persistent_id(self, value: object) -> object:
+        # Pickle abbreviates repeated objects, and whether equal strings are one object is chance.
+        if type(value) is str:
             return f"str {value!a}".encode()
         if type(value) in (set, frozenset):
             return sorted(map(digest, value))
         if isinstance(value, types.CodeType):
-            fields = [getattr(value, f"co_{name}", None) for name in _CODE_FIELDS]
-            return [[digest(part) for part in field] if isinstance(field, tuple) else repr(field) for field in fields]
+            return [_describe_code_field(getattr(value, f"co_{name}", None)) for name in _CODE_FIELDS]
         return None
 
-    def reducer_override(self, value):
+    def reducer_override(self, value: object) -> object:
         if isinstance(value, (torch.TypedStorage, torch.UntypedStorage)):
             storage = getattr(value, "_untyped_storage", value).cpu()
             content = (ctypes.c_char * storage.nbytes()).from_address(storage.data_ptr())
@@ -135,5 +149,6 @@ class _Describer(cloudpickle.CloudPickler):
             return (tuple, (value.__qualname__, source)) if source else reduced
         if len(reduced) < 3:
             return reduced
-        state = [[(key, part[key]) for key in sorted(part.keys() - _INCIDENTAL)] for part in reduced[2]]
-        return tuple, (value.__name__, value.__bases__ if isinstance(value, type) else value.__code__), state
+        state = [_essential_items(attributes) for attributes in reduced[2]]
+        definition = value.__bases__ if isinstance(value, type) else value.__code__
+        return tuple, (value.__name__, definition), state

@@ -1,14 +1,21 @@
 """The rank beside this process: its messages and its memory. See bench/python/protocol.md."""
 
+from __future__ import annotations
+
 import ctypes
 import functools
 import mmap
 import os
+import socket
 import threading
+from typing import TYPE_CHECKING
 
-from . import Error
+from skewbench import Error
 
-_DLPACK_DEVICES = {"cpu": 1, "cuda": 2}
+if TYPE_CHECKING:
+    import torch
+
+_DLPACK_DEVICES = {"host": 1, "cuda": 2}
 _DLPACK_TYPES = {"int32": (0, 32), "int64": (0, 64), "uint8": (1, 8), "float32": (2, 32)}  # code and bits
 _CAPSULE_NAME = b"dltensor"  # must outlive the capsules
 _LAZY_PEER_ACCESS = 1  # the only flag of cuIpcOpenMemHandle
@@ -17,23 +24,25 @@ _LAZY_PEER_ACCESS = 1  # the only flag of cuIpcOpenMemHandle
 class Connection:
     """Receives lines from the rank, and sends it messages that end with a zero byte."""
 
-    def __init__(self, socket):
-        self._socket, self._lines = socket, socket.makefile("r", encoding="utf-8")
+    def __init__(self, descriptor: int) -> None:
+        self._socket = socket.socket(fileno=descriptor)
+        self._lines = self._socket.makefile("r", encoding="utf-8")
         self._process = os.getpid()
         self.lock = threading.RLock()
 
-    def send(self, *words):
+    def send(self, *words: object) -> None:
         """Sends words, separated by blanks."""
-        self._socket.sendall(" ".join(map(str, words)).replace("\0", "").encode(errors="replace") + b"\0")
+        message = " ".join(map(str, words)).replace("\0", "")
+        self._socket.sendall(message.encode(errors="replace") + b"\0")
 
-    def receive(self):
+    def receive(self) -> list[str]:
         """Returns the words of the next line. Raises SystemExit when the rank has finished."""
         line = self._lines.readline()
         if not line:
             raise SystemExit
         return line.split()
 
-    def ask(self, *words):
+    def ask(self, *words: object) -> list[str]:
         """Returns the rank's answer to a question. Raises Error in a forked process."""
         if os.getpid() != self._process:
             raise Error("data.train and data.test cannot be read in a child process, so use num_workers=0")
@@ -46,11 +55,20 @@ class _ManagedTensor(ctypes.Structure):
     """DLManagedTensor of dlpack.h, flattened, followed by its one dimension."""
 
     _fields_ = [
-        ("data", ctypes.c_void_p), ("device_type", ctypes.c_int32), ("device_id", ctypes.c_int32), ("ndim", ctypes.c_int32),
-        ("code", ctypes.c_uint8), ("bits", ctypes.c_uint8), ("lanes", ctypes.c_uint16), ("shape", ctypes.c_void_p),
-        ("strides", ctypes.c_void_p), ("byte_offset", ctypes.c_uint64), ("manager", ctypes.c_void_p), ("deleter", ctypes.c_void_p),
+        ("data", ctypes.c_void_p),
+        ("device_type", ctypes.c_int32),
+        ("device_id", ctypes.c_int32),
+        ("ndim", ctypes.c_int32),
+        ("code", ctypes.c_uint8),
+        ("bits", ctypes.c_uint8),
+        ("lanes", ctypes.c_uint16),
+        ("shape", ctypes.c_void_p),
+        ("strides", ctypes.c_void_p),
+        ("byte_offset", ctypes.c_uint64),
+        ("manager", ctypes.c_void_p),
+        ("deleter", ctypes.c_void_p),
         ("count", ctypes.c_int64),
-    ]  # fmt: skip
+    ]
 
 
 class _IpcHandle(ctypes.Structure):
@@ -64,15 +82,17 @@ def _keep_forever(value):
 
 
 @functools.cache
-def _map_file(path):
+def _map_file(path: str) -> int:
     with open(path, "r+b") as file:
-        return ctypes.addressof(_keep_forever(ctypes.c_char.from_buffer(mmap.mmap(file.fileno(), 0))))
+        first_byte = ctypes.c_char.from_buffer(mmap.mmap(file.fileno(), 0))
+    return ctypes.addressof(_keep_forever(first_byte))
 
 
 @functools.cache
-def open_ipc_handle(handle, library="libcuda.so.1"):
+def open_ipc_handle(handle: str, library: str = "libcuda.so.1") -> int:
     """Maps a CUDA allocation, given in hex, into the current context and returns its address. Not verified on a GPU."""
-    pointer, by_value = ctypes.c_uint64(), _IpcHandle.from_buffer_copy(bytes.fromhex(handle))
+    pointer = ctypes.c_uint64()
+    by_value = _IpcHandle.from_buffer_copy(bytes.fromhex(handle))
     code = ctypes.CDLL(library).cuIpcOpenMemHandle_v2(ctypes.byref(pointer), by_value, _LAZY_PEER_ACCESS)
     if code != 0:
         raise Error(f"the rank's device memory cannot be mapped: cuIpcOpenMemHandle returned error {code}")
@@ -80,19 +100,21 @@ def open_ipc_handle(handle, library="libcuda.so.1"):
 
 
 @functools.cache
-def tensor_at(address, count, dtype="float32"):
-    """Returns a flat tensor that shares the rank's memory at `host:FILE:OFFSET` or `cuda:HANDLE:OFFSET`. Both go through DLPack."""
+def tensor_at(address: str, count: int, dtype: str = "float32") -> torch.Tensor:
+    """Returns a tensor [count] that shares the rank's memory at `host:FILE:OFFSET` or `cuda:HANDLE:OFFSET`."""
     import torch.utils.dlpack
 
     kind, where, offset = address.split(":")
+    managed = _keep_forever(_ManagedTensor(ndim=1, lanes=1, count=count))
+    managed.code, managed.bits = _DLPACK_TYPES[dtype]
+    managed.device_type = _DLPACK_DEVICES[kind]
     if kind == "cuda":
-        start, device = open_ipc_handle(where), (_DLPACK_DEVICES["cuda"], torch.cuda.current_device())
+        managed.data = open_ipc_handle(where) + int(offset)
+        managed.device_id = torch.cuda.current_device()
     else:
-        start, device = _map_file(where), (_DLPACK_DEVICES["cpu"], 0)
-    managed = _keep_forever(
-        _ManagedTensor(start + int(offset), *device, 1, *_DLPACK_TYPES[dtype], lanes=1, count=count)
-    )
+        managed.data = _map_file(where) + int(offset)
     managed.shape = ctypes.addressof(managed) + _ManagedTensor.count.offset
     signature = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_char_p, ctypes.c_void_p)
-    capsule = signature(("PyCapsule_New", ctypes.pythonapi))(ctypes.addressof(managed), _CAPSULE_NAME, None)
+    make_capsule = signature(("PyCapsule_New", ctypes.pythonapi))
+    capsule = make_capsule(ctypes.addressof(managed), _CAPSULE_NAME, None)
     return torch.utils.dlpack.from_dlpack(capsule)

@@ -1,4 +1,4 @@
-"""The task that serve_test.py trains. The variable EVENT holds a statement that runs in every rank's twentieth training batch."""
+"""The task that serve_test.py trains. Each rank runs the statement in $EVENT in its twentieth training batch."""
 
 import os
 

@@ -1,8 +1,8 @@
-"""Compares the suite's kernels with PyTorch's: the driver trains a network and its twin from the same vector on the same batches.
+"""Compares the suite's kernels with PyTorch's: the driver trains a network and its twin on the same batches.
 
-The two sides may round a ReLU input, or the gap between two pooled values, to different signs. Such a flip is rare, has a large effect and
-depends on the CPU. A failed comparison is therefore repeated with other seeds, since a fault shows in all of them.
-bench/python/tasks.md explains the bounds.
+The two sides may round a ReLU input, or the gap between two pooled values, to different signs. Such a flip is rare, has
+a large effect and depends on the CPU. A failed comparison is therefore repeated with other seeds, since a fault shows
+in all of them. bench/python/tasks.md explains the bounds.
 """
 
 from pathlib import Path
@@ -12,15 +12,15 @@ import numpy as np
 import torch
 from examples import networks
 
-from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture
-from skewbench.jobs.run import launch
+from skewbench.analysis.tests.fixture import FolderTest, capture
+from skewbench.paths import program
 
 TWIN = Path(__file__).with_name("networks_fixture.py")
 SEEDS = range(1, 11)
 FIGURES = ("train_loss", "loss", "consensus_distance")
 BOUNDS = {"gradient": 2e-5, "movement": 5e-5, **dict.fromkeys(FIGURES, 5e-6)}
 
-# One local step moves each worker by its own gradient. The large rate keeps the parameters' rounding out of the difference.
+# One local step moves each worker by its own gradient. The large rate hides the rounding of the parameters.
 GRADIENT = "--algorithm fedavg --topology complete --epochs 1steps --lr 16 --momentum 0 --weight-decay 0 --trajectory"
 GOSSIP = "--algorithm d_psgd --topology chain"
 RELAY = "--algorithm relaysgd --topology chain"
@@ -35,11 +35,9 @@ def distance(ours, theirs, axis=None):
 
 class NetworksTest(FolderTest):
     def train(self, *options):
-        """Returns the last row's figures and, with --trajectory, the initial vector and each worker's movement from it."""
+        """Returns the last row's figures. --trajectory adds the initial vector and each worker's movement from it."""
         out = self.folder / "result.h5"
-        code, text = capture(
-            [BUILD / "bin/train", "--out", out, "--data", self.folder, *options], env=launch.environment()
-        )
+        code, text = capture([program("train"), "--out", out, "--data", self.folder, *options])
         self.assertEqual(code, 0, text)
         with h5py.File(out) as file:
             result = {name: file[name][-1] for name in FIGURES}
@@ -102,7 +100,7 @@ class NetworksTest(FolderTest):
             )
 
     def test_vgg11(self):
-        """A trajectory of 20 steps would take 3 GB, so those compare only the losses and the distance between the workers."""
+        """A trajectory of 20 steps would take 3 GB, so those compare only the losses and the consensus distance."""
         self.assert_agrees("vgg11", "none", 17, f"{GRADIENT} --workers 2 --batch 2")
         for algorithm in (FEDERATED, f"{QUASI_GLOBAL} --weights lazy"):
             self.assert_agrees("vgg11", "none", 17, f"{algorithm} --epochs 20steps --workers 2 --batch 1 --lr 0.01")

@@ -1,19 +1,20 @@
-"""Tests --task end to end. Every rank of a run imports PyTorch, which takes seconds, so a run often checks several things."""
+"""Tests --task end to end. Every rank imports PyTorch, which takes seconds, so a run often checks several things."""
 
 import os
 import re
 import subprocess
-import unittest
 import zlib
 from pathlib import Path
 
 import h5py
 import numpy as np
+import pytest
 
 from skewbench import Error, rank, serve
-from skewbench.analysis.tests.fixture import BUILD, TIMEOUT, capture, wait_for, write_file
+from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
 from skewbench.jobs.run import launch
-from skewbench.jobs.tests.train.train_run_test import RunTest, contents
+from skewbench.jobs.tests.train.helpers import RunTest, contents
+from skewbench.paths import BUILD
 
 TRAIN = BUILD / "bin/train"
 TASK = Path(__file__).with_name("serve_fixture.py")
@@ -33,12 +34,11 @@ IMAGES = {
     "skew": "label:80",
     "epochs": "12steps",
 }
-full_only = unittest.skipUnless(os.environ.get("SKEWBENCH_TEST_FULL"), "make test-full runs it")
 
 
 class TaskTest(RunTest):
     def finish(self, options, ranks=1, out=None, train=TRAIN, **variables):
-        """Returns the exit code and the output of a run, after all its processes have ended. The result is at self.out."""
+        """Returns the exit code and the output of a run, after all its processes have ended. It writes self.out."""
         self.out = out or self.folder / f"{os.urandom(4).hex()}.h5"
         process = self.start(options, ranks, self.out, [str(train)], env={**launch.environment(), **variables})
         self.addCleanup(launch.end, process, 1)
@@ -52,13 +52,13 @@ class TaskTest(RunTest):
         arrays, self.attributes = contents(self.out)
         return arrays
 
-    def fails(self, sentence, *arguments, **named):
-        """Returns what the run printed above its only sentence."""
+    def fails(self, message, *arguments, **named):
+        """Returns what the run printed above its only message."""
         code, output = self.finish(*arguments, **named)
         self.assertNotEqual(code, 0, output)
         self.assertEqual(len(re.findall("^train: ", output, re.M)), 1, output)
         above, _, rest = output.partition("train: ")
-        self.assertRegex(rest.splitlines()[0], sentence)
+        self.assertRegex(rest.splitlines()[0], message)
         return above
 
 
@@ -66,7 +66,7 @@ class WithoutPyTorch(TaskTest):
     def show(self, *words):
         return capture([TRAIN, *words, "--show-case"], env={**os.environ, "SKEWBENCH_PYTHON": "/missing"})[1].strip()
 
-    def test_the_case_has_the_digits_and_one_spelling_of_the_arguments(self):
+    def test_the_case_has_the_hash_and_one_spelling_of_the_arguments(self):
         file = write_file(self.folder / "x01.py", "first")
         case, arguments = self.show("--task", f"{file}:c=x/y,b=1.00,a=02"), ":a=2,b=1.0,c=x%2Fy"
         self.assertEqual(case, f"train:own/x01.py@{zlib.crc32(b'first'):08x}{arguments}/own/ring/n16/iid/d_psgd/seed1")
@@ -96,21 +96,21 @@ class WithoutPyTorch(TaskTest):
             "--algorithm scadles:sharers=0.5",
         ):
             self.assertRegex(self.show("--task", TASK, *option.split()), f"^train: {option} .*--task.*$")
-        for value, sentence in (
+        for value, message in (
             ("lenet", "FILE.py"),
             ("absent.py", "missing"),
             (f"{TASK}:a", "KEY=VALUE"),
             (f"{TASK}:a=1,a=2", "twice"),
         ):
-            self.assertIn(sentence, self.show("--task", value))
+            self.assertIn(message, self.show("--task", value))
 
     def test_an_interpreter_that_does_not_start(self):
         self.fails("cannot start the Python interpreter /missing", OWN, 2, SKEWBENCH_PYTHON="/missing")
         self.fails("exited with code 1", OWN, SKEWBENCH_PYTHON="false")
 
     def test_a_file_without_a_suitable_task(self):
-        for text, sentence in (("", "must define"), ("def task(data): pass", "unexpected keyword argument 'width'")):
-            with self.assertRaisesRegex(Error, sentence):
+        for text, message in (("", "must define"), ("def task(data): pass", "unexpected keyword argument 'width'")):
+            with self.assertRaisesRegex(Error, message):
                 serve.call_task(write_file(self.folder / "unsuitable.py", text), None, {"width": 1})
 
     def test_an_ipc_handle_is_passed_by_value(self):
@@ -161,7 +161,7 @@ class Training(TaskTest):
             "indices", {"threads": "2", "eval-samples": "30"}, EVENT="assert torch.get_num_threads() == 2"
         )
 
-    @full_only
+    @pytest.mark.full
     def test_every_algorithm(self):
         for name in sorted(
             set(re.findall(r"^algorithm\t(\w+)", capture([TRAIN, "--list"])[1], re.M))
@@ -171,14 +171,14 @@ class Training(TaskTest):
             with self.subTest(name):
                 self.assert_like_our_network("feed", {"algorithm": name, "topology": advice[1] if advice else "ring"})
 
-    @full_only
+    @pytest.mark.full
+    @pytest.mark.cuda
     def test_the_emulated_device(self):
-        if not (BUILD / "cuda_on_cpu/bin/train").exists():
-            self.skipTest("built without nvcc")
         self.assert_like_our_network("feed", {"device": "cuda"}, train=BUILD / "cuda_on_cpu/bin/train")
 
     def test_same_bits_from_the_case_on_other_ranks_after_a_checkpoint(self):
-        facts = "is_shared(weight), is_shared(weight.grad), len(set(addresses[-10:])), [n for n in os.environ if n[:3] == 'PMI']"
+        facts = "is_shared(weight), is_shared(weight.grad), len(set(addresses[-10:]))"
+        facts += ", [n for n in os.environ if n[:3] == 'PMI']"
         want = self.passes(OWN, EVENT=f"print('facts:', {facts})")
         self.assertIn("facts: True True 5 []\n", self.output)  # each worker's own vector, not a copy
         self.assertLess(want["loss_of_average"][-1], 0.7 * want["loss_of_average"][0])
@@ -186,7 +186,10 @@ class Training(TaskTest):
             for name in ("python", "pytorch"):
                 self.assertRegex(file["environment"].attrs[name], r"^\d+\.\d+")
         again = {"case": self.attributes["case"], "task": str(TASK)}
-        signal_both = "import signal, time; [os.kill(p, signal.SIGUSR1) for p in (os.getpid(), os.getppid())]; time.sleep(RANK * 3)"
+        signal_both = (
+            "import signal, time; [os.kill(p, signal.SIGUSR1) for p in (os.getpid(), os.getppid())]; "
+            "time.sleep(RANK * 3)"
+        )
         code, output = self.finish({**again, "patience": "2"}, 2, EVENT=signal_both)  # the slow gradient is not a hang
         self.assertEqual(code, 42, output)
         self.fails("the data have changed", again, out=self.out, ON_LOADING="train[0][0].add_(1)")
@@ -210,7 +213,10 @@ class Failures(TaskTest):
         self.assertEqual(above.count("in count_batch"), 1, above)
 
     def test_python_ends_with_a_killed_rank_even_while_it_holds_the_interpreter_lock(self):
-        event = "import ctypes; c = ctypes.PyDLL(None); print('process', os.getpid()); os.setpgid(0, 0); c.kill(os.getppid(), 9); c.pause()"
+        event = (
+            "import ctypes; c = ctypes.PyDLL(None); print('process', os.getpid()); os.setpgid(0, 0); "
+            "c.kill(os.getppid(), 9); c.pause()"
+        )
         code, output = self.finish(OWN, EVENT=event)
         self.assertNotEqual(code, 0)
         process = re.search(r"^process (\d+)$", output, re.M)[1]
@@ -219,7 +225,7 @@ class Failures(TaskTest):
     def test_a_worker_without_samples(self):
         self.assertNotIn("Traceback", self.fails("84 samples are too few for 85 workers", {**OWN, "workers": "85"}))
 
-    @full_only
+    @pytest.mark.full
     def test_faults_in_setting_up(self):
         self.assertEqual(
             self.fails("raised ZeroDivisionError", OWN, 2, ON_LOADING="1 / (1 - RANK)").count("in task"), 1

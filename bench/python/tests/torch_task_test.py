@@ -15,7 +15,7 @@ from torch.nn import functional as F
 from torch.utils.data import ConcatDataset, Subset, TensorDataset
 
 from skewbench import Error, TorchTask
-from skewbench.torch_task import TaskRunner
+from skewbench.task_runner import TaskRunner
 
 torch.manual_seed(1)
 X, TOKENS, Y = torch.randn(200, 6), torch.randint(6, (200, 6)), torch.arange(200) % 3
@@ -155,7 +155,7 @@ class ModuleTest(TaskTest):
     def test_other_precisions(self):
         for dtype, tolerance in ((torch.float64, 1e-5), (torch.bfloat16, 1e-2)):
             self.assert_trains_like_pytorch(
-                Module(lambda m, x: m.fc(x.to(dtype)).float()).to(dtype), tolerance=tolerance
+                Module(lambda m, x: m.fc(x.to(m.fc.weight.dtype)).float()).to(dtype), tolerance=tolerance
             )
 
     def test_batch_norm_hands_over_the_statistics_of_the_batch(self):
@@ -180,7 +180,7 @@ class ModuleTest(TaskTest):
         )
         for write in (*writes, lambda m, v: setattr(m, "mean", v)):
 
-            def centre(m, x):
+            def centre(m, x, write=write):
                 if m.training:
                     write(m, 0.7 * m.mean + 0.3 * m.fc(x).mean(0).detach())
                 return m.fc(x - m.mean)
@@ -222,7 +222,7 @@ class ModuleTest(TaskTest):
     def test_fingerprint_covers_what_is_outside_the_vector(self):
         cases = ((X, VECTORS), (X, VECTORS), (-X, VECTORS), (X, TensorDataset(-X, Y)))
         prints = [Worker(Module(constant=constant), data).runner.fingerprint() for constant, data in cases]
-        self.assertEqual([prints.index(digits) for digits in prints], [0, 0, 2, 3])
+        self.assertEqual([prints.index(each) for each in prints], [0, 0, 2, 3])
 
 
 class Samples:
@@ -315,9 +315,9 @@ class DataTest(TaskTest):
 
 
 class ErrorTest(TaskTest):
-    def test_each_fault_gives_its_sentence(self):
+    def test_each_fault_gives_its_message(self):
         ragged = [(X[0, :n], 0) for n in (5, 6)]
-        for sentence, model, options in (
+        for message, model, options in (
             (
                 "fc.bias changed shape from (6,) to (7,)",
                 after_probe(lambda m: setattr(m.fc.bias, "data", torch.zeros(7))),
@@ -352,7 +352,7 @@ class ErrorTest(TaskTest):
             ("train sample 0 has the label 0.5", Module(), {"labels": [0.5] * 200}),
             ("no column 'book'", Module(), {"labels": "book"}),
         ):
-            with self.assertRaisesRegex(Error, re.escape(sentence), msg=sentence):
+            with self.assertRaisesRegex(Error, re.escape(message), msg=message):
                 worker = Worker(model, **options)
                 worker.runner.labels("train")
                 worker.gradient()

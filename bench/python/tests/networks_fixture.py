@@ -7,7 +7,7 @@ import torch
 from examples import networks
 from torch import nn
 
-from skewbench.torch_task import TaskRunner
+from skewbench.task_runner import TaskRunner
 
 DROPOUT_PURPOSE = 21
 
@@ -23,7 +23,7 @@ def philox(counter, seed):
 
 
 class SuiteDropout(nn.Module):
-    """Drops half of the elements like the network's dropout layer `number`. All such layers must have the same width."""
+    """Drops half of the elements like the network's dropout layer `number`. All of them must have the same width."""
 
     key = (0, 0, 0)
 
@@ -45,7 +45,7 @@ class SuiteDropout(nn.Module):
 
 
 def task(data, model, norm, fault=0):
-    """Starts from initialSEED.npy in --data. `fault` is a relative error planted in the gradient of the first filter bank."""
+    """Starts from initialSEED.npy in --data. `fault` is a relative error in the gradient of the first filters."""
     twin = networks.task(data, model, norm)
     for number, i in enumerate([i for i, layer in enumerate(twin.model) if isinstance(layer, nn.Dropout)]):
         twin.model[i] = SuiteDropout(number)

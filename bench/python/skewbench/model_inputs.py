@@ -1,0 +1,82 @@
+"""Passes a batch to a user's model in the form that its forward() takes."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping
+
+import torch
+from torch import nn
+
+from skewbench import Error, batches
+from skewbench.torch_task import TorchTask
+
+
+class ModelCaller:
+    """Calls the model of a task with a batch: a tensor, a tuple (inputs..., target) or a dict of columns."""
+
+    def __init__(self, task: TorchTask) -> None:
+        self._model = task.model
+        self._model_computes_loss = task.loss is None
+        self._split_column = task.labels if isinstance(task.labels, str) else None
+
+        forward = getattr(task.model, "_orig_mod", task.model).forward  # torch.compile hides the signature
+        try:
+            arguments = inspect.signature(forward).parameters.values()
+        except ValueError:  # TorchScript
+            arguments = []
+        named = [each for each in arguments if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+        self._names = [each.name for each in named]
+        self._takes_any_name = any(each.kind == each.VAR_KEYWORD for each in arguments)
+        self._has_required_argument = any(each.default is each.empty for each in named)
+        self._takes_one_argument = len(arguments) == len(named) == 1
+
+    def __call__(self, batch: object) -> object:
+        if isinstance(batch, Mapping):
+            return self._call_with_columns(batch)
+        if not isinstance(batch, (tuple, list)):
+            return self._model(batch)
+        if len(batch) == 2 and self._names_the_arguments(batch[0]):
+            return self._call_with_columns({**batch[0], "labels": batch[1]})
+        if not self._model_computes_loss:
+            return self._model(*batch[:-1])
+        if self._takes_one_argument and len(batch) > 1:
+            return self._call_with_whole(batch)
+        return self._model(*batch)
+
+    def _names_the_arguments(self, inputs: object) -> bool:
+        return isinstance(inputs, Mapping) and len(self._names) > 1 and self._names[0] in inputs
+
+    def _call_with_columns(self, batch: Mapping) -> object:
+        target_key = batches.target_key(batch)
+        passes_target = self._model_computes_loss and target_key is not None
+        inputs = {name: value for name, value in batch.items() if name != target_key}
+        named = {name: value for name, value in inputs.items() if name in self._names}
+        inputs.pop(self._split_column, None)
+        tensors = {name: value for name, value in inputs.items() if torch.is_tensor(value)}
+
+        if named or (self._takes_any_name and not self._has_required_argument):
+            if passes_target:
+                named[batches.target_key(self._names) or target_key] = batch[target_key]
+            if self._takes_any_name:
+                named = {**tensors, **named}
+            return self._model(**named)
+
+        wants_all_columns = self._model_computes_loss or len(tensors) != 1 or self._names == ["batch"]
+        if self._takes_one_argument and wants_all_columns:
+            return self._call_with_whole(batch)
+        if passes_target:
+            return self._model(*tensors.values(), batch[target_key])
+        return self._model(*tensors.values())
+
+    def _call_with_whole(self, batch: object) -> object:
+        layer = self._model
+        while type(layer) is nn.Sequential and len(layer):
+            layer = layer[0]
+        is_built_in = type(layer).__module__.startswith("torch.nn.modules.")
+        if not is_built_in or isinstance(layer, nn.Identity):
+            return self._model(batch)
+        problem = f"nn.{type(layer).__name__} takes one tensor and not a whole batch"
+        if self._model_computes_loss:
+            raise Error(f"{problem}, so pass loss=")
+        raise Error(f"{problem}, so keep only the target and one input of the columns {list(batch)}")

@@ -1,0 +1,178 @@
+"""Tests of skewbench.train and skewbench.read, and of the README's examples."""
+
+import contextlib
+import functools
+import linecache
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import textwrap
+import threading
+import types
+from pathlib import Path
+
+import pytest
+import torch
+
+import skewbench
+from skewbench import pickled_task
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.tests.fixture import capture, wait_for, write_file
+from skewbench.jobs.run import launch
+from skewbench.paths import ROOT
+
+QUADRATICS = dict(dataset="quadratics", workers=2, ranks=1, progress=False)
+CELL = """
+import dataclasses, skewbench, torch
+@dataclasses.dataclass
+class Sizes:
+    width: int = 3
+class Net(torch.nn.Linear):
+    def forward(self, x):
+        return 2 * super().forward(x)
+torch.manual_seed(1)
+sizes, names = Sizes(), {"a", "b", "c", "d"}
+net = Net(sizes.width, 1)
+def task(data):
+    samples = [(x, x[:1]) for x in torch.randn(16 * len(names), sizes.width)]
+    return skewbench.TorchTask(net, torch.nn.functional.mse_loss, samples, samples)
+"""
+
+
+def task_of(source, file="cell"):
+    names = {"__name__": "__main__", "__file__": file}
+    linecache.cache[file] = (0, None, source.splitlines(True), file)  # as IPython does
+    exec(compile(source, file, "exec"), names)
+    return names["task"]
+
+
+@pytest.fixture
+def folder(tmp_path):
+    path = tmp_path / "with a blank"
+    path.mkdir()
+    return path
+
+
+def test_the_place_of_the_code_does_not_change_the_digest():
+    assert pickled_task.digest(task_of(CELL)) == pickled_task.digest(task_of(f"# moved\n{CELL}", "another cell"))
+
+
+@pytest.mark.parametrize(
+    "old, edited",
+    [("2 *", "3 *"), ("2 *", "2 +"), ("seed(1)", "seed(2)"), ('"d"', '"e"'), ("mse_", "l1_"), ("x[:1]", "x[2:]")],
+)
+def test_code_values_and_weights_change_the_digest(old, edited):
+    assert pickled_task.digest(task_of(CELL)) != pickled_task.digest(task_of(CELL.replace(old, edited)))
+
+
+def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch):
+    module = types.ModuleType("imported")
+    monkeypatch.setitem(sys.modules, "imported", module)
+    exec("def task(data): pass", vars(module))
+    module.__file__ = str(write_file(folder / "imported.py", "before"))
+    before = pickled_task.digest(module.task)
+    write_file(folder / "imported.py", "after")
+    assert pickled_task.digest(module.task) != before
+
+
+def test_the_readme(cli, tmp_path):
+    page = (ROOT / "bench/python/README.md").read_text(encoding="utf-8").replace("\\\n", "")
+    source = re.search(r"(?s)    # mine\.py\n.*?(?=\n\S|\n    skewbench train)", page)[0]
+    write_file(tmp_path / "mine.py", textwrap.dedent(source))
+    arguments = shlex.split(re.search(r"    skewbench (train --task mine\.py.*)", page)[1], comments=True)
+    cli(*arguments, "--ranks", 1, "--epochs", 0.5, "--eval-full", 0)
+    last = skewbench.read(tmp_path / "mine.h5").iloc[-1]
+    assert re.search(r"/mine\.py@\w+/", last.case)
+    assert last.accuracy > 0.4
+
+
+def test_a_script_without_a_guard_gives_the_same_case_and_bits(folder):
+    options = dict(workers=2, ranks=1, batch=4, lr=0.01)
+    write_file(folder / "analysis.py", "MINE = 1")
+    script = f"{CELL}\nskewbench.train(task, out='a.h5', **{options})\nfrom analysis import MINE"
+    code, output = capture([sys.executable, write_file(folder / "script.py", script)], cwd=folder)
+    assert code == 0, output
+    assert "epoch 3.00" in output
+    rows = skewbench.train(task_of(CELL), progress=False, **options)
+    assert rows[["case", "loss"]].to_dict() == skewbench.read(folder)[["case", "loss"]].to_dict()
+    assert rows.loss.iloc[-1] < 0.1 * rows.loss[0]
+
+
+def test_a_failing_torch_task_shows_its_traceback(capsys):
+    samples = [(torch.ones(1), 0)] * 64
+    task = skewbench.TorchTask(torch.nn.Linear(1, 2), task_of("task = lambda *_: 1 / 0"), samples, samples)
+    with pytest.raises(skewbench.Error, match=r"\A.*division by zero.*\Z"):
+        skewbench.train(task, workers=2, ranks=1, progress=False)
+    assert "lambda *_: 1 / 0" in capsys.readouterr().err
+
+
+def test_a_sweep_notices_an_edited_file(folder):
+    file = write_file(folder / "mine.py", "before")
+    sweep = write_file(folder / "sweep.toml", f'name = "s"\nreason = "a test"\n[[grid]]\ntask = "{file}:text=a/b"\n')
+    (waiting,) = sweep_file.load(sweep).sweep().cases
+    assert capture([*waiting.program(folder), "--show-case"], cwd=ROOT) == (0, f"{waiting.text}\n")
+
+    write_file(file, "after")
+    assert sweep_file.load(sweep).sweep().cases[0].stem != waiting.stem
+    _, output = capture(waiting.program(folder), cwd=ROOT)
+    old_hash = re.search(r"@(\w+)", waiting.text)[1]
+    assert old_hash in output.partition("train: ")[2]
+
+
+@pytest.mark.parametrize(
+    "options, message",
+    [
+        (dict(algoritm="d2"), "algoritm"),
+        (dict(task=torch.nn.ReLU()), "type ReLU"),
+        (dict(task=functools.partial(print, threading.Lock())), "cannot be sent.*lock"),
+        (dict(task="absent.py"), "absent.py"),
+    ],
+)
+def test_a_mistake_gives_one_line(options, message):
+    with pytest.raises(skewbench.Error, match=rf"\A.*{message}.*\Z"):
+        skewbench.train(**options)
+
+
+def test_runs_share_a_folder_and_are_read_back(folder):
+    for rate, state in ((0.1, "PASSED"), (1e30, "DIVERGED")):
+        rows = skewbench.train(lr=rate, epochs=20, eval_every=10, out=folder, **QUADRATICS)
+        assert set(zip(rows.lr, rows.eval_every, rows.state)) == {(rate, 10, state)}
+    with pytest.raises(skewbench.Error, match="not be overwritten"):
+        skewbench.train(out=rows.file[0], **QUADRATICS)
+
+    write_file(folder / "torn.h5", "torn")
+    with pytest.warns(UserWarning, match="torn.h5"):
+        assert skewbench.read(f"{folder}/*.h5").query("lr == 0.1").step.tolist() == [0, 10, 20]
+    for name, message in (("torn.h5", "not an HDF5 file"), ("*.absent", "no file")):
+        with pytest.raises(skewbench.Error, match=message):
+            skewbench.read(folder / name)
+
+
+def processes_in(folder):
+    found = []
+    for pid in launch.processes():
+        with contextlib.suppress(OSError):
+            if Path(os.readlink(f"/proc/{pid}/cwd")) == folder:
+                found.append(pid)
+    return found
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_no_process_outlives_the_caller(folder, number):
+    options = dict(dataset="synthetic:8x8x1,4,4000,50", model="mlp", norm="none", workers=2, ranks=1, progress=False)
+    script = (
+        "import signal, skewbench; signal.signal(signal.SIGINT, signal.default_int_handler);"
+        f"skewbench.train(epochs=10**6, eval_every=10**6, out='a.h5', **{options})"
+    )
+    with subprocess.Popen([sys.executable, "-c", script], cwd=folder, stderr=subprocess.DEVNULL) as caller:
+        try:
+            wait_for(lambda: (folder / "a.running.txt").exists() or caller.poll())
+            assert len(processes_in(folder)) > 2
+        finally:
+            caller.send_signal(number)
+    if number == signal.SIGKILL:
+        wait_for(lambda: not processes_in(folder))
+    assert processes_in(folder) == []
