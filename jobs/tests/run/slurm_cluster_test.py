@@ -163,19 +163,20 @@ def test_cases_of_one_job_end_fail_and_stop_independently(folder):
     with LocalSlurm(folder, nodes=1, cpus=3) as cluster:
         work.environment |= cluster.environment.items() - os.environ.items()
 
-        def expect(counts):
-            cluster.wait(counts, lambda: f"trial: 1 COMPLETE, {counts}" in work.sweep("status"))
+        def expect(*states):
+            wanted = {f"1 {state}" for state in ("COMPLETE", *states)}
+            cluster.wait(str(wanted), lambda: wanted == set(re.findall(r"\b\d [A-Z]{6,}", work.sweep("status"))))
 
         assert "3 cases, 3 side by side" in work.sweep(*submit)
         work.hanging()
-        expect("1 RUNNING, 1 FAILED")
+        expect("RUNNING", "FAILED")
         work.sweep(*submit)
         assert re.fullmatch(rf".*{stem('fail')}\.h5\n", (work.results / "slurm/2.txt").read_text())
-        expect("1 RUNNING, 1 QUEUED")
+        expect("RUNNING", "QUEUED")
         cluster.ask("scancel", "--batch", "--signal=USR1", "1")
         cluster.wait("the requeued job", lambda: work.starts().count("hang") == work.starts().count("fail") == 2)
         cluster.ask("scancel", "1")
-        expect("1 INTERRUPTED, 1 FAILED")
+        expect("INTERRUPTED", "FAILED")
     assert sorted(work.starts()) == ["fail", "fail", "hang", "hang", "iid"]
 
 

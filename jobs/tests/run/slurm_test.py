@@ -51,7 +51,7 @@ def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     assert work.starts() == ["iid", "fail"]
     assert (work.bin / "ranks").read_text().split() == ["16", "16"], "at most the workers"
     status = work.sweep("status")
-    assert "trial: 1 COMPLETE, 1 FAILED, 1 MISSING" in status
+    assert set(re.findall(r"\b1 ([A-Z]+)", status)) == {"COMPLETE", "FAILED", "MISSING"}
     assert "train: the data ran away" in status
 
     by_hand(work)

@@ -1,10 +1,9 @@
 """Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
-import unittest
 
 import h5py
+import pytest
 
-from skewbench.jobs.gpu import cuda_build
 from skewbench.jobs.tests.train.helpers import TRAIN, TrainTest, words
 from skewbench.paths import BUILD
 
@@ -57,7 +56,7 @@ class CudaTest(TrainTest):
         return bits, environment
 
 
-@unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+@pytest.mark.cuda
 class Runs(CudaTest):
     def test_the_same_bits_on_any_number_of_ranks_and_over_any_transport(self):
         bits, environment = self.result({}, 1)
@@ -111,7 +110,7 @@ class Runs(CudaTest):
         self.assertEqual(first["payload_bytes"], self.result({}, 1)[0]["payload_bytes"])
 
 
-@unittest.skipUnless(cuda_build.HAS_KERNELS, cuda_build.WHY_NONE)
+@pytest.mark.cuda
 class Refusals(CudaTest):
     def test_no_device(self):
         self.refuse("--device cuda: there is no CUDA device", {}, SKEWBENCH_CUDA_DEVICES="0")
