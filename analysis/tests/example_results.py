@@ -8,10 +8,8 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.sweeps import case_state
 from skewbench.analysis.sweeps.case import LAUNCH, Case, variant
-from skewbench.analysis.tests.fixture import FolderTest
 
 DEFAULTS = {
     "dataset": "fashion_mnist",
@@ -209,21 +207,3 @@ def _write_text(path, attributes, evaluated_workers, histogram, rows):
     }
     lines = [f"{key}\t{value}".replace("\\", r"\\").replace("\n", r"\n") for key, value in header.items()]
     path.write_text("\n".join([*lines, "", "\t".join(rows), *map(fields, *rows.values()), ""]), encoding="utf-8")
-
-
-class ExampleRuns(FolderTest):
-    """Provides a temporary runs folder that contains the folder of one sweep."""
-
-    def setUp(self):
-        super().setUp()
-        self.runs = self.folder
-        self.folder = self.runs / "s"
-
-    def write(self, accuracy, options=None, **more):
-        return write_example(self.folder, {"workers": "2", **(options or {})}, accuracy=accuracy, **more)
-
-    def sweep(self, *cases):
-        """Loads the folder as a sweep that expects these cases (options, with two workers by default)."""
-        configs = [{**DEFAULTS, "workers": "2", **options} for options in cases]
-        expected = [Case(case_string(config), config, config, BUILD) for config in configs]
-        return sweep_cases.collect("s", self.folder, expected)

@@ -1,16 +1,16 @@
 """Helpers shared by the Python tests of all folders."""
 
 import contextlib
-import os
 import subprocess
 import tempfile
 import time
 import unittest
 from pathlib import Path
 
-from skewbench.paths import ROOT
+from skewbench import paths
 
-BUILD = Path(os.environ.get("SKEWBENCH_BUILD", ROOT / "build")).resolve()
+ROOT = paths.ROOT
+BUILD = paths.BUILD.resolve()
 TIMEOUT = 200  # seconds; only keeps a broken test from hanging
 
 
