@@ -9,7 +9,7 @@
 namespace skewbench::partitions {
 
 /// The folders searched without --data, in order: ../share/datasets from the running program's real folder, the user's
-/// ${XDG_DATA_HOME:-~/.local/share}/skewbench/datasets (filled by fetch.py), /usr/local/share/datasets and /usr/share/datasets.
+/// ${XDG_DATA_HOME:-~/.local/share}/skewbench/datasets (`skewbench data fetch`), /usr/local/share/datasets and /usr/share/datasets.
 std::vector<std::filesystem::path> dataset_places();
 
 struct DatasetLayout {

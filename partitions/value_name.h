@@ -18,7 +18,7 @@ struct NamedValue {
   std::string located;  ///< "file:images/birds.h5"
 };
 
-/// Resolves `file:PATH` and computes its checksum. This reads the whole file (0.7 s per GB on one core) unless build/bin/prepare stored the
+/// Resolves `file:PATH` and computes its checksum. This reads the file (0.7 s per GB and core) unless `skewbench data prepare` stored the
 /// checksum in it. A relative PATH is looked up in `folder`, then in the working directory. PATH may end in @ and the expected checksum.
 /// Throws if that differs, or if the file is missing or not a regular file. With `is_only_named`, a name with a checksum is accepted
 /// without accessing the file, and `located` is empty.

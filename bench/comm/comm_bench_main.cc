@@ -1,11 +1,11 @@
-// build/bin/comm_bench times the communication rounds of decentralized learning. `make bench-comm` starts it on all cores.
+// build/bin/comm_bench times the communication rounds of decentralized learning. `skewbench bench comm` starts its ranks.
 //
 //   mpirun -np R comm_bench                                        a summary of this machine
 //   mpirun -np R comm_bench --topologies ring,star --sizes 4:1M:4  every combination of the axes that are named
 //   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region. An incorrect row shows no time and makes every
-// rank exit with 1. output.md describes the measurements.
+// rank exit with 1. README.md describes the measurements.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,4 +1,4 @@
-// build/bin/bench_kernels: times each kernel on the host and on a CUDA device.
+// build/bin/bench_kernels: times each kernel on the host and on a CUDA device. `skewbench bench kernels` starts it.
 //
 // It sweeps operation, direction, layer (shapes/*.txt), batch size, implementation and cache state.
 //

@@ -1,4 +1,4 @@
-// Tells whether the writer of a file is alive, across hosts and containers. Python has the same rule in analysis/case_state.py.
+// Tells whether the writer of a file is alive, across hosts and containers. Python has the same rule in analysis/sweeps/case_state.py.
 #pragma once
 
 #include <chrono>

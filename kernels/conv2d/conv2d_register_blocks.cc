@@ -21,7 +21,7 @@ namespace {
 
 constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 
-// Measured on an AMD EPYC 7003 with AVX2 (host_timings.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the
+// Measured on an AMD EPYC 7003 with AVX2 (README.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the
 // filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1, which has little work per stored
 // output. AVX-512 was not measured and uses oneDNN.
 bool takes(const Problem& problem) {

@@ -13,7 +13,7 @@
 //                    faster than v1 to v3 by design, but not measured.
 // v5 tf32            v4 on tensor cores (kernels/products/tensor_cores.cuh), which truncate operands to 11 significant bits. The error is
 //                    up to 2^-9 x the sum of magnitudes, plus that of the float additions. Loads and addresses take most of its issue
-//                    slots (cuda_costs.md), so it cannot reach the tensor cores' peak. Selected by --precision tf32.
+//                    slots (README.md), so it cannot reach the tensor cores' peak. Selected by --precision tf32.
 // v6 3xtf32          Splits operands into two tf32 values and uses three mma.sync per product: low x high, high x low, high x high. A
 //                    product's relative error is at most 2^-21. Tensor cores sum steps of 16 terms, which are accumulated in float with
 //                    round-to-nearest. An infinity gives NaN. Selected by --precision 3xtf32.

@@ -165,7 +165,7 @@ class Strips {
   float* points_;
 };
 
-// Measured on an AMD EPYC 7003 with AVX2 (host_timings.md): Two is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
+// Measured on an AMD EPYC 7003 with AVX2 (README.md): Two is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
 // directions, and gains with the channel count. Four is 1.2 to 1.6 times as fast as Two. AVX-512 was not measured and uses oneDNN.
 template <class Form>
 bool takes(const Problem& problem) {

@@ -1,5 +1,5 @@
 // The reference formulas of the algorithms with local rounds, for formulas.h. Every shard has one sample here, so an epoch is one step and
-// FedNova equals FedAvg. jobs/end_to_end/train_options_test.py has the formulas for unequal shards. Included by tests only.
+// FedNova equals FedAvg. jobs/tests/train/train_options_test.py has the formulas for unequal shards. Included by tests only.
 #pragma once
 
 #include "bench/train/algorithms/formula_world.h"

@@ -80,7 +80,7 @@ class StepCountsCuda : public testing::Test {
   }
 };
 
-// ../gpu_launches.md lists the operations.
+// ../gpu.md lists the operations.
 TEST_F(StepCountsCuda, ResNet20TakesAtMost120OperationsAtAnySize) {
   const uint64_t operations = count_step({"resnet20", "group", kCifar}, 32).operations;
   fmt::print("{} stream operations\n", operations);

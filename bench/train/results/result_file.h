@@ -1,5 +1,5 @@
 // The result of a training run, written by rank 0. Rows go to NAME.running.txt, which survives a kill and also serves as the lock.
-// NAME.h5 is written once, at the end. See results/schema.md and results/unfinished_runs.md.
+// NAME.h5 is written once, at the end. See results/schema.md.
 #pragma once
 
 #include <array>

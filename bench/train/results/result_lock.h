@@ -1,4 +1,4 @@
-// File names and locking of results (results/unfinished_runs.md).
+// File names and locking of results (results/schema.md).
 #pragma once
 
 #include <filesystem>

@@ -1,4 +1,4 @@
-// Writes and parses the text file of an unfinished run. analysis/results_file.py reads the same format.
+// Writes and parses the text file of an unfinished run. analysis/runs/results_file.py reads the same format.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 

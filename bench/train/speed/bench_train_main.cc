@@ -1,11 +1,11 @@
-// build/bin/bench_train measures the time and memory of training. `make bench-train` runs all its modes.
+// build/bin/bench_train measures the time and memory of training. `skewbench bench train` runs all its modes.
 //
 //   bench_train                                 the networks alone on one core, or on --threads T
 //   bench_train --device cuda                   whole steps and their phases on one GPU
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
 //
-// measurements.md explains the output and how FLOPs are counted.
+// README.md explains the output and how FLOPs are counted.
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <omp.h>
@@ -50,7 +50,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_flag("--training", line.is_training, "Time whole training steps on all ranks");
   app.add_option("--model", line.speed.model, "Time only this network")->check(CLI::IsMember(models).description(""));
   app.add_option("--threads", line.speed.threads, "Networks: compute threads")->check(CLI::PositiveNumber)->capture_default_str();
-  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for bench_pytorch.py)")->needs("--model");
+  app.add_flag("--turns", line.speed.takes_turns, "Read step counts from stdin (for 'skewbench bench pytorch')")->needs("--model");
   app.add_option("--memory", line.memory_workers, "Measure the peak memory of this many LeNet workers")->check(CLI::PositiveNumber);
   app.add_option("--limit", line.memory_limit, "Memory: limit in GB")->check(CLI::PositiveNumber)->capture_default_str();
   for (const std::string name : {"algorithm", "topology", "dataset"}) {

@@ -24,8 +24,7 @@ constexpr int kPollMilliseconds = 4, kExitMilliseconds = 10'000;
 std::string find_interpreter() {
   if (const char* chosen = std::getenv("SKEWBENCH_PYTHON"); chosen && *chosen) return chosen;
   const std::filesystem::path beside = std::filesystem::read_symlink("/proc/self/exe").replace_filename("python");
-  REQUIRE(std::filesystem::exists(beside), "--task needs {}: run 'make python [PYTHON=INTERPRETER]', or set SKEWBENCH_PYTHON",
-          beside.string());
+  REQUIRE(std::filesystem::exists(beside), "--task needs {}: run 'make python', or set SKEWBENCH_PYTHON", beside.string());
   return beside;
 }
 

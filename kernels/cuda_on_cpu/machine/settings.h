@@ -1,4 +1,4 @@
-// Settings read from environment variables, which ../environment.md lists.
+// Settings read from environment variables, which ../README.md lists.
 #pragma once
 
 #include <cstdint>
