@@ -1,16 +1,11 @@
-"""Writes runs as CSV, with one row per run and evaluation. metrics.md describes the columns.
-
-As a program it serves skewbench.read: it takes NUL-separated paths on stdin, and prints the CSV.
-"""
+"""Writes runs as CSV, with one row per run and evaluation. metrics.md describes the columns."""
 
 from __future__ import annotations
 
 import csv
-import os
-import sys
 from pathlib import Path
 
-from skewbench.analysis.runs import results_file, sweep_cases
+from skewbench.analysis.runs import results_file
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 
 
@@ -27,26 +22,11 @@ def rows_of(case: Outcome) -> list[dict]:
     return [identity | dict(zip(columns, numbers)) for numbers in zip(*columns.values())]
 
 
-def write_csv(cases: list[Outcome], path: Path | int) -> None:
-    """Writes the evaluations of all cases that have a run. `path` may be a file descriptor."""
+def write_csv(cases: list[Outcome], path: Path | str) -> None:
+    """Writes the evaluations of all cases that have a run."""
     rows = [row for case in cases if case.run is not None for row in rows_of(case)]
     names = dict.fromkeys(name for row in rows for name in row)
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
         writer = csv.DictWriter(file, list(names))
         writer.writeheader()
         writer.writerows(rows)
-
-
-def main():
-    paths = [path for path in os.fsdecode(sys.stdin.buffer.read()).split("\0") if path]
-    sweep = sweep_cases.load_runs(paths, "")
-    if not sweep.cases:
-        sys.exit(sweep.notes[0].removeprefix("not read: ") if sweep.notes else f"there is no result in {paths}")
-    sys.stderr.writelines(f"{note}\n" for note in sweep.notes)
-    for case in sweep.cases:
-        case.options["file"] = case.run.path
-    write_csv(sweep.cases, os.dup(sys.stdout.fileno()))
-
-
-if __name__ == "__main__":
-    main()

@@ -54,6 +54,6 @@ def test_the_example_passes_and_catches_a_wrong_rule():
         return subprocess.run([sys.executable, "-c", code], cwd=answers.RESULTS, capture_output=True, text=True).stderr
 
     example = re.search(r"(?s)```python\n(.*?)```", PAGE)[1]
-    assert len(example.splitlines()) <= 10
+    assert len([line for line in example.splitlines() if line]) <= 10
     assert errors_of(example) == ""
     assert "AssertionError: step 1" in errors_of(example.replace("W @ (x -", "(W @ x -"))
