@@ -1,4 +1,4 @@
-"""Runs the GoogleTest programs and one pytest per Python file on all cores: `make test`. See jobs/testing.md.
+"""Runs the GoogleTest programs and one pytest per Python file on all cores: `make test`. See jobs/contributing.md.
 
 The last line is "N passed, N failed, N skipped". The exit code is 0 only if some tests passed and none failed.
 """
