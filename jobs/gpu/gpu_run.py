@@ -3,22 +3,9 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from pathlib import Path
 
 from skewbench.paths import ROOT
-
-
-def revision() -> tuple[str, str]:
-    """Returns the commit and whether files differ from it, "yes" or "no". Both are "unknown" outside a clone."""
-
-    def git(*words: str) -> str:
-        return subprocess.check_output(["git", "--git-dir=.git", *words], cwd=ROOT, text=True, stderr=subprocess.PIPE)
-
-    try:
-        return git("rev-parse", "HEAD").strip(), "yes" if git("status", "--porcelain") else "no"
-    except (OSError, subprocess.CalledProcessError):
-        return "unknown", "unknown"
 
 
 def write_test_list(build: Path) -> None:

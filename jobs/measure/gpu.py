@@ -10,6 +10,7 @@ from skewbench.jobs.gpu import gpu_run
 from skewbench.jobs.measure import train
 from skewbench.jobs.measure.target import RESULTS, Step, Target, option_value
 from skewbench.jobs.run import launch
+from skewbench.jobs.setup import layout
 from skewbench.paths import ROOT
 
 TIMING_PHASES = "kernels,steps,pytorch,ncu"
@@ -27,7 +28,7 @@ def run(target: Target, options: list[str]) -> int:
 
     # Tests run side by side, so there are more ranks than cores. gpu_day adds -np.
     mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
-    commit, changed = gpu_run.revision()
+    commit, changed = layout.git_state()
     command = [
         "env",
         f"GPU_DAY_BUILD={target.build}",
