@@ -50,11 +50,14 @@ class Effect:
 
 def stated_cases(file: sweep_file.SweepFile) -> list[StatedCase]:
     """Pairs each case of a sweep with its stored run, or the user's own. It needs no driver and no dataset."""
+    stated = file.stated_cases()
+    algorithms = {options.get("algorithm") for options in stated}
+    known = stored.outcomes_of(run for run in stored.runs() if run.config["algorithm"] in algorithms)
     similar = defaultdict(list)
-    for outcome in stored.merge(comparison.own_runs([file.name]), stored.outcomes()):
+    for outcome in stored.merge(comparison.own_runs([file.name]), known):
         similar[outcome.options["algorithm"], outcome.options["seed"]].append(outcome)
     cases = []
-    for options in file.stated_cases():
+    for options in stated:
         texts = {option: str(value) for option, value in options.items()}
         candidates = similar[texts.get("algorithm"), texts.get("seed")]
         outcome = next((one for one in candidates if one.is_stated_by(options)), None)

@@ -227,19 +227,24 @@ def _published_rates(number: dict, stated_rate: str, keys: dict) -> list[str]:
     return text.split("|")
 
 
-def sweep_files(name: str, smoke: bool = False) -> list[SweepFile]:
-    """Returns the sweeps of a table: the one named as the table, and then its variants. Raises Error.
+def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:
+    """Returns the sweeps that fill a table: the one named as the table, and then its variants. Raises Error.
 
-    With `smoke` it returns only the small twin, NAME-small, which runs on a laptop.
-    A table's cases at published rates need no tuning, so expand a sweep with `sweep(untuned="skip")`.
+    With `smoke` it returns only the small twin, NAME-small. With `variant` it returns only that one, which is how the
+    queue gets a variant that is `only_in_queue`.
     """
     table = load_table(name)
-    if not smoke:
-        sections = {name: table.run} | table.variants
-    elif table.smoke:
-        sections = {table.smoke_name: {"reason": "whether every cell of the table can be run"} | table.smoke}
-    else:
+    if smoke and not table.smoke:
         raise Error(f"{name} has no smoke test, because a laptop can run it at full scale")
+    if variant and variant not in table.variants:
+        raise Error(f"{name} has no variant '{variant}'")
+    if smoke:
+        sections = {table.smoke_name: {"reason": "whether every cell of the table can be run"} | table.smoke}
+    elif variant:
+        sections = {variant: table.variants[variant]}
+    else:
+        variants = {key: section for key, section in table.variants.items() if not section.get("only_in_queue")}
+        sections = {name: table.run} | variants
     files = []
     for sweep, section in sections.items():
         content = _sweep_content(table, sweep, section)
@@ -250,6 +255,7 @@ def sweep_files(name: str, smoke: bool = False) -> list[SweepFile]:
 def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
     """Returns the contents of a sweep file for a section of a table. Without a grid, it gets the cases of all cells."""
     sweep = section | {"name": name}
+    sweep.pop("only_in_queue", None)
     if "grid" in section:
         return sweep
     overrides = section.get("defaults", {})

@@ -118,6 +118,14 @@ def test_variants_follow_their_table_and_are_not_inherited():
     assert [file.name for file in published.sweep_files("relaysum-figure2-similar")] == ["relaysum-figure2-similar"]
 
 
+def test_a_variant_for_the_queue_alone_comes_only_by_its_name():
+    assert [file.name for file in published.sweep_files("relaysum-table2")] == ["relaysum-table2"]
+    (file,) = published.sweep_files("relaysum-table2", variant="relaysum-figure4")
+    assert (file.defaults["epochs"], len(file.stated_cases())) == ("1940steps", 26)
+    with pytest.raises(Error, match="no variant 'figure4'"):
+        published.sweep_files("relaysum-table2", variant="figure4")
+
+
 def test_a_sweep_overrides_the_table():
     (file,) = published.sweep_files("relaysum-table2", smoke=True)
     assert {(case["lr"], case["seed"], case["workers"]) for case in file.stated_cases()} == {(0.02, 1, 8)}
@@ -169,7 +177,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("dpa-fashion-mnist", 145),
         ("fedavg-fashion-mnist", 20),
         ("relaysum-figure2", 300 + 300 + 500),
-        ("relaysum-table2", 156 + 26),
+        ("relaysum-table2", 156),
         ("quagmire-norms", 96 + 1),
         ("quagmire-models", 192),
         ("scadles-figure6", 96),

@@ -66,11 +66,12 @@ def load(path: Path, numbers: list[str], overrides: list[str]) -> list[Item]:
 
 
 def _parts(entry: dict, overrides: list[str]) -> list[Part]:
-    files = published.sweep_files(entry["table"]) if "table" in entry else [sweep_file.load(entry["sweep"])]
+    if "table" in entry:
+        files = published.sweep_files(entry["table"], variant=entry.get("variant", ""))
+    else:
+        files = [sweep_file.load(entry["sweep"])]
     parts = []
     for file in files:
-        if entry.get("variant", file.name) != file.name:
-            continue
         file = file.with_overrides([*OVERRIDES, *overrides])
         if not entry.get("tune", True):
             file.choices = [choice for choice in file.choices if file.rate_key(choice) is None]
