@@ -13,6 +13,7 @@ from skewbench.jobs.commands import list as list_command
 from skewbench.jobs.commands import train as train_command
 from skewbench.jobs.run import train
 from skewbench.jobs.tests.train.helpers import SECONDS, TRAIN, small
+from skewbench.paths import BUILD
 
 
 def skewbench(*arguments, **options):
@@ -43,7 +44,7 @@ def test_without_out_the_result_goes_to_a_default_folder(tmp_path):
         "import pathlib; from skewbench import paths; paths.WORK = pathlib.Path.cwd(); "
         "from skewbench.jobs.cli import main; main()"
     )
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "SKEWBENCH_BUILD": str(BUILD)}
     command = [sys.executable, "-c", script, "train", "--ranks", "1", *small()]
     done = subprocess.run(command, cwd=tmp_path, env=environment, text=True, capture_output=True, timeout=SECONDS)
     assert done.returncode == 0, done.stderr

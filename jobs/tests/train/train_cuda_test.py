@@ -1,6 +1,5 @@
 """Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
-
 import h5py
 import pytest
 
