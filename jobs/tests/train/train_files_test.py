@@ -55,7 +55,7 @@ class FilesTest(TrainTest):
 
 class UserImages(FilesTest):
     def test_the_documented_example_trains(self):
-        lines = re.search(r"```python\n(.*?)```", (ROOT / "partitions/README.md").read_text(), re.DOTALL)[1]
+        lines = re.search(r"```python\n(.*?)```", (ROOT / "partitions/own_images.md").read_text(), re.DOTALL)[1]
         train, test = arrays("train", 24), arrays("test", 8)
         names = {
             "images": train["train/images"],
