@@ -59,7 +59,7 @@ def _accuracy(grid: Grid) -> Quantity:
 
 
 def _time(grid: Grid) -> Quantity:
-    return Quantity(f"{CLOCKS[grid.clock]} (s)", lambda run: run.seconds(grid.clock))
+    return Quantity(f"{CLOCKS[grid.clock]} (s)", lambda run: run.seconds(grid.clock), log=True)
 
 
 def _time_caption(grid: Grid) -> str:

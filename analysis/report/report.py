@@ -16,7 +16,7 @@ PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
 
 
 def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
-    """Writes figures/, evaluations.csv and report.html into `folder`. The page shows the tables `blocks`."""
+    """Writes figures/, evaluations.csv and report.html into `folder`. The first of `blocks` opens the page."""
     drawings = figures.draw_figures(grid, folder / "figures")
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
     page = layout.fill_template(

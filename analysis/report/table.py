@@ -28,7 +28,8 @@ DEFAULT_TARGET = 80.0  # percent
 SMALL_LOSS = 10.0  # points of accuracy; only the wording of the summary depends on it
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
-SETTINGS = ("workers", "epochs", "batch", "lr", "lr-schedule", "momentum", "weight-decay", "init")
+MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
+SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 
 CellText = Callable[[Cell], str]
 
@@ -42,9 +43,17 @@ def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTING
             continue
         if option == "init" and grid.values("norm") == ["own"]:  # a PyTorch task initialises its own model
             continue
-        parts.append(f"{option} {values[0]}" if option in settings else values[0])
+        parts.append(_setting_text(option, values[0]))
     title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name
     return [title, f"{len(grid.cases)} cases: {tally(grid.cases) or 'no results yet'}"]
+
+
+def _setting_text(option: str, value: str) -> str:
+    if option in ("dataset", "model"):
+        return value
+    if option == "epochs" and value.endswith("steps"):
+        return value.replace("steps", " steps")
+    return f"{option} {value}"
 
 
 def clock_description(grid: Grid) -> str:
@@ -65,8 +74,8 @@ def clock_description(grid: Grid) -> str:
 
     text = (
         f"Virtual time is that of the slowest worker, with a latency of {stated('latency', milliseconds)}, "
-        f"a bandwidth of {stated('bandwidth', lambda rate: bytes_text(rate) + '/s')} per link "
-        f"and {stated('sample-time', milliseconds)} of compute per sample."
+        f"a bandwidth of {stated('bandwidth', lambda rate: bytes_text(rate) + '/s')} "
+        f"and {stated('sample-time', milliseconds)} of compute per sample. A worker sends one message at a time."
     )
     if set(grid.values("stream")) - {"none"}:
         text += f" Samples arrive at a rate of {' or '.join(grid.values('stream'))} per second."
@@ -106,7 +115,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
         rows.append([*names, *accuracies, *(_cell_text(row, strongest, text) for text in (worst, Cell.payload_text))])
 
     header = ["method", *labels, *grid.skews, "worst", "sent"]
-    notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}", *_sampling_notes(grid)]
+    notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
     title = f"Accuracy of the {METRICS[grid.metric]} in %"
     return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
 
@@ -127,6 +136,7 @@ def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
     }
     block = _block(grid, f"Cost until the mean worker reaches {goal}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
+    block.notes += _sampling_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
         block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
     if "star" in grid.values("topology"):
@@ -146,7 +156,7 @@ def _block(grid: Grid, title: str, quantities: dict[str, CellText]) -> Block:
             header.append(f"{name}: {skew}" if len(quantities) > 1 else skew)
             for row, texts in zip(grid.rows, rows):
                 texts.append(_cell_text(row, skew, text))
-    return Block(title, header, rows, len(labels), _sampling_notes(grid))
+    return Block(title, header, rows, len(labels))
 
 
 def _cell_text(row: Row, skew: str, text: CellText) -> str:
@@ -163,7 +173,7 @@ def _sampling_notes(grid: Grid) -> list[str]:
 
 def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
     """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
-    notes = _method_notes(grid) + _mark_notes(grid)
+    notes = _sampling_notes(grid) + _method_notes(grid) + _mark_notes(grid)
     warnings = {run.environment.get("warning") for run in grid.runs}
     notes += [f"WARNING: {warning}" for warning in sorted(filter(None, warnings))]
     for case in grid.cases:

@@ -240,7 +240,8 @@ def test_tables_name_unevaluated_workers_and_unequal_samples(runs):
     runs.write(options={"workers": "16"})
     runs.write()
     brief = table.brief_block(runs.load(), runs.grid())
-    for block in (brief, *table.all_blocks(runs.load(), runs.grid()).values()):
+    blocks = table.all_blocks(runs.load(), runs.grid())
+    for block in (brief, blocks["accuracy"], blocks["cost"]):
         assert "evaluated: 2 of 16" in layout.as_text(block)
     assert "samples, from 640 to 5,120" in layout.as_text(brief)
 

@@ -79,18 +79,23 @@ def command(
         layout.show(blocks[table_name], format=format or "text")
         return
 
-    shown = list(blocks.values())
+    tables = list(blocks.values())
     is_brief = (brief or bool(sweep.brief)) and grid.has_accuracy
     if is_brief:
-        shown = [table.brief_block(sweep, grid)]
+        tables.insert(0, table.brief_block(sweep, grid))
     if format:
-        layout.show(shown[0], format=format)
+        layout.show(tables[0], format=format)
         return
 
-    lines = [*table.heading(sweep, grid), sweep.brief if is_brief else table.clock_description(grid)]
+    if is_brief:
+        shown = tables[:1]
+        lines = [*table.heading(sweep, grid, table.MAIN_SETTINGS), sweep.brief]
+    else:
+        shown = tables
+        lines = [*table.heading(sweep, grid), table.clock_description(grid)]
     heading = "\n".join(layout.wrap(line) for line in lines if line)
     layout.show(*filter(None, [heading, *shown, layout.wrap(table.summary(grid))]))
-    write(sweep, grid, list(blocks.values()), out or sweep.folder)
+    write(sweep, grid, tables, out or sweep.folder)
 
 
 def load(sources: tuple[str, ...]) -> sweep_cases.SweepResults:
