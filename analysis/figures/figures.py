@@ -220,7 +220,8 @@ def by_ranks(grid: Grid) -> Drawing | None:
     figure, panels, _ = figure_style.panels(2 * len(kinds), "ranks", columns=2, gap=0.7)
     for left, right, (kind, members) in zip(panels[::2], panels[1::2], kinds.items()):
         ends = []
-        for series, look in zip(members, figure_style.distinct_looks(len(members))):
+        looks = figure_style.looks_of([series.points[0].options["algorithm"] for series in members])
+        for series, look in zip(members, looks):
             _draw_scaling(left, right, series, look)
             ends.append((None, series.efficiency(series.points[-1]), series.name, look))
         left.set(title=f"{kind} scaling", ylabel="speed-up", xscale="log", yscale="log")

@@ -1,4 +1,4 @@
-"""Writes runs as CSV, with one row per run and evaluation. metrics.md describes the columns."""
+"""Writes runs as CSV, with one row for each run and evaluation. analysis/metrics.md describes the columns."""
 
 from __future__ import annotations
 
