@@ -67,6 +67,7 @@ def use_elsewhere(call, command, work, revision):
         return call(command, *arguments.split(), cwd=work, PYTHONPATH=str(work))
 
     assert skewbench("--version") == f"skewbench {__version__}\n"
+    assert str(work) in skewbench("sweep submit tiny.toml --cluster jobs/clusters/cpu.toml --dry-run")
     skewbench("sweep run tiny.toml --ranks 1")
     (result,) = work.glob("results/runs/tiny/*.h5")
     with h5py.File(result) as file:
@@ -74,7 +75,6 @@ def use_elsewhere(call, command, work, revision):
         assert file["environment"].attrs["git_revision"] == revision
     assert "results/runs/tiny/report.html" in skewbench("report tiny.toml")
     assert "relaysum-table2" in skewbench("paper list")
-    assert str(work) in skewbench("sweep submit tiny.toml --cluster jobs/clusters/cpu.toml --dry-run")
 
     task_python = skewbench("--bin-dir").strip() + "/python"
     root = call(task_python, "-c", "import skewbench.paths as p; print(p.ROOT)", cwd=work)
