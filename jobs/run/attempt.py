@@ -33,6 +33,7 @@ class Attempt:
         self.latest_line = ""
         self.driver_error = ""
         self.has_resumed = False
+        self.has_trained = False
         self._started = time.monotonic()
         self._log = open(log, "ab", buffering=0)
 
@@ -123,8 +124,8 @@ class Attempt:
             lines = (raw.decode(errors="replace") for raw in output)
             for line in map(str.rstrip, launch.watch(self.process, lines)):
                 self._write(line)
-                if line.startswith("resuming after step"):
-                    self.has_resumed = True
+                self.has_resumed |= line.startswith("resuming after step")
+                self.has_trained |= line.startswith("epoch ")
                 if line.startswith("train: "):
                     self.driver_error = self.driver_error or line  # later ones say where the other ranks were
                 elif re.search(r"\w", line):

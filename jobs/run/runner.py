@@ -87,7 +87,7 @@ class Job:
         seconds = self.attempt.core_seconds()
         if self.attempt.has_resumed:
             seconds += self.earlier_core_seconds
-        elif self.earlier_core_seconds and not self.task.file("h5").exists() and not self.fraction_done():
+        elif self.earlier_core_seconds and not self.attempt.has_trained:
             return  # it may still resume
         with contextlib.suppress(OSError):
             self.task.file("cost").write_text(f"{seconds:.2f}\n")

@@ -1,16 +1,18 @@
-"""Tests that result files have short names, and that sweeps and the driver both find them by checksum."""
+"""Tests that result files have short names, and that sweeps and the driver both find them by their ID."""
 
 import os
+import re
 import subprocess
-import unittest
-from unittest import mock
 
+import pytest
+
+from skewbench import paths
 from skewbench.analysis.sweeps import case_state, file_names, sweep_file
-from skewbench.jobs.tests.run.sweep_test import FakeDriver, stem
-from skewbench.jobs.tests.train.train_cli_test import TrainTest, small
+from skewbench.analysis.sweeps.case import Case
+from skewbench.jobs.tests.run.fake_driver import Workplace, stem
+from skewbench.jobs.tests.train.helpers import TrainTest, small
 
 CASE = "train:fashion_mnist/lenet/group/ring/n16/iid/d_psgd/seed1"
-LONG_STEM = "train_fashion_mnist_lenet_group_ring_n16_iid_d_psgd_seed1"
 
 # A preload library that rejects names of more than 143 characters, as eCryptfs does.
 SHORT_NAMES = """
@@ -24,51 +26,48 @@ LIMIT(open) LIMIT(open64)
 """
 
 
-class WordsTest(unittest.TestCase):
-    def test_any_values_give_a_short_name_that_needs_no_quotes(self):
-        config = {option: "-.file:grün 'x'*" + "y" * 200 for option in file_names.FIRST}
-        self.assertRegex(file_names.stem(CASE, config, config), r"(?a)^\w[\w.-]{8,72}$")
-
-    def test_the_long_name_includes_the_variant(self):
-        self.assertEqual(file_names.long_stem(f"{CASE} ranks=2,mpi=tcp"), f"{LONG_STEM}_ranks2_mpi-tcp")
+def test_any_values_give_a_short_name_that_needs_no_quotes():
+    config = dict.fromkeys(file_names.FIRST, "-.file:grün 'x'*" + "y" * 200)
+    assert re.fullmatch(r"(?a)\w[\w.-]{8,72}", file_names.stem(CASE, config, config))
 
 
-class SweepNamesTest(FakeDriver):
-    def test_an_added_axis_keeps_results_under_short_and_long_names(self):
-        self.write('[[grid]]\nskew = ["iid", "label"]\n')
-        self.sweep("run")
-        folder = self.results / "trial"
-        (folder / f"{stem('iid')}.h5").rename(folder / f"{LONG_STEM}.h5")
-        self.write('[[grid]]\nskew = ["iid", "label"]\nseed = [1, 2]\n')
-        self.assertIn("2 COMPLETE, 2 MISSING", self.sweep("status")[1])
-        self.assertIn("4 PASSED", self.sweep("run")[1])
-        self.assertEqual(len(self.starts()), 4)
-        self.assertEqual(
-            sorted(path.stem[:-9] for path in folder.glob("*-*.h5")), ["iid-seed2", "label", "label-seed2"]
-        )
+def test_an_added_axis_keeps_the_results_under_their_names(tmp_path):
+    work = Workplace(tmp_path)
+    work.write('[[grid]]\nskew = ["iid", "label"]\n')
+    work.sweep("run")
+    work.write('[[grid]]\nskew = ["iid", "label"]\nseed = [1, 2]\n')
+    assert "2 COMPLETE, 2 MISSING" in work.sweep("status")
+    assert "4 PASSED" in work.sweep("run")
+    assert sorted(path.stem[:-9] for path in work.results.glob("*.h5")) == ["iid", "iid-seed2", "label", "label-seed2"]
 
-    def test_unfinished_and_queued_cases_keep_their_names(self):
-        for earlier in (stem("iid"), LONG_STEM):
-            for suffix in ("running.h5", "step-7.checkpoint", "log"):
-                (path := self.root / f"{earlier}.{suffix}").touch()
-                self.assertEqual(case_state.Folder(self.root).find(sweep_file.Case(CASE, {})), earlier)
-                path.unlink()
-            with mock.patch.object(case_state, "slurm_queue", return_value={earlier: ("7_1", "PENDING")}):
-                self.assertEqual(case_state.Folder(self.root).find(sweep_file.Case(CASE, {})), earlier)
 
-    def test_cases_with_the_same_digits_are_kept_apart(self):
-        self.write('[[grid]]\nskew = ["iid", "label"]\n')
-        (self.root / "iid-00000000.h5").touch()
-        with mock.patch.object(file_names, "digits", return_value="00000000"):
-            now, cases = case_state.Folder(self.root), sweep_file.read(self.file, self.bin / "train").cases
-            self.assertEqual([now.state(now.find(case))[0] for case in cases], ["COMPLETE", "MISSING"])
+@pytest.mark.parametrize("suffix", ["running.txt", "step-7.checkpoint", "log"])
+def test_an_unfinished_case_keeps_its_name(tmp_path, suffix):
+    (tmp_path / f"{stem('iid')}.{suffix}").touch()
+    assert case_state.Folder(tmp_path).find(Case(CASE, {})) == stem("iid")
+
+
+def test_a_queued_case_keeps_its_name(tmp_path, monkeypatch):
+    monkeypatch.setattr(case_state, "slurm_queue", lambda _: {stem("iid"): case_state.Job("7_1", "PENDING")})
+    assert case_state.Folder(tmp_path).find(Case(CASE, {})) == stem("iid")
+
+
+def test_cases_with_the_same_id_are_kept_apart(tmp_path, monkeypatch):
+    work = Workplace(tmp_path)
+    work.write('[[grid]]\nskew = ["iid", "label"]\n')
+    (tmp_path / "iid-00000000.h5").touch()
+    monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
+    monkeypatch.setattr(file_names, "run_id", lambda _: "00000000")
+    snapshot = case_state.Folder(tmp_path)
+    states = [snapshot.state(snapshot.find(case))[0] for case in sweep_file.load(work.file).sweep().cases]
+    assert states == ["COMPLETE", "MISSING"]
 
 
 class DriverNamesTest(TrainTest):
     def test_an_out_folder_takes_a_long_case_and_shares_its_digits_with_sweeps(self):
         schedule = ",".join(f"decay:0.{epoch}:0.987654321" for epoch in range(11, 20))
         options = [*small(skew="label:100", **{"lr-schedule": schedule}), "--variant", "ranks=1"]
-        digits = file_names.digits(self.run_train(*options, "--show-case")[1].strip() + " ranks=1")
+        digits = file_names.run_id(self.run_train(*options, "--show-case")[1].strip() + " ranks=1")
         code, _, errors = self.run_train(*options, "--out", f"{self.out}/")
         self.assertEqual(code, 0, errors)
         (result,) = self.out.iterdir()
