@@ -26,12 +26,12 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     """
     original = rerun.find(run_id)
     say(original.case)
-    say(f"It took {duration(original.core_seconds)} on one core.")
+    say(f"It took about {duration(max(1, original.core_seconds))} on one core.")
     runner = Runner(Settings(ranks=ranks))
     again = rerun.train_again(runner, original, overrides)
     if again is None:
         sys.exit(runner.finish() or 1)
-    layout.show("", rerun.comparison(original, again))
+    layout.show(rerun.comparison(original, again))
     differences = stored.differences(original, again)
     if not differences:
         say("SAME BITS in every evaluation of every worker")

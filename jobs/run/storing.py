@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 import subprocess
 import tempfile
@@ -13,8 +14,9 @@ from skewbench.analysis.runs.results_file import Run
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT, program
 
-# What the driver is made of. Changes elsewhere, such as newly stored runs and rates, leave it the revision's driver.
-SOURCES = ["Makefile", "jobs/setup/build.mk", "bench", "comm", "kernels", "partitions", ":!*.md"]
+# jobs/setup/build.mk puts the output of sha256sum for all the driver's sources into the program, as one string.
+FIRST_SOURCE = b"  bench/train/train_main.cc\n"
+HASH_LENGTH = 64
 
 
 def _git(*arguments: str) -> str | None:
@@ -25,28 +27,48 @@ def _git(*arguments: str) -> str | None:
     return done.stdout.strip() if done.returncode == 0 else None
 
 
-def _revision() -> str:
-    """Returns the driver's revision. Raises Error if it has none, or if its sources differ from it."""
+def _sources(train: Path) -> dict[str, str]:
+    """Returns {path: SHA-256} for the files that a driver was built from."""
+    content = train.read_bytes()
+    start = content.index(FIRST_SOURCE) - HASH_LENGTH
+    listing = content[start : content.index(b"\0", start)].decode()
+    return {line[HASH_LENGTH + 2 :]: line[:HASH_LENGTH] for line in listing.splitlines()}
+
+
+def _is_built_from_head(train: Path) -> bool:
+    """Only the driver's sources count, so newly stored runs and rates leave it the driver of its revision."""
+    sources = _sources(train)
+    for name, checksum in sources.items():
+        path = ROOT / name
+        if not path.exists() or hashlib.sha256(path.read_bytes()).hexdigest() != checksum:
+            return False
+    return _git("status", "--porcelain", "--", *sources) == ""
+
+
+def _revision(train: Path) -> str:
+    """Returns the driver's revision. Raises Error if it has none, or was built from other sources."""
     packed = BUILD / "bin/revision"  # of a bundle or an installed suite
     if packed.exists():
         revision, dirty = packed.read_text().split()
         is_clean = dirty == "no"
     else:
         revision = _git("rev-parse", "--verify", "HEAD")
-        is_clean = _git("status", "--porcelain", "--", *SOURCES) == ""
+        is_clean = revision and _is_built_from_head(train)
     if revision in (None, "unknown"):
-        raise Error("a stored run names its revision, but this driver has none; build it in a git clone")
+        raise Error("a stored run names its revision, but the driver has none.\nBuild it in a git clone.")
     if not is_clean:
-        raise Error("a stored run names its revision, but the driver's sources have changes; commit them and build")
+        raise Error(
+            f"a stored run names its revision, but the driver is not that of {revision[:7]}.\n"
+            "Commit your changes to its sources, and run `make build`."
+        )
     return revision
 
 
 def copy_driver() -> Path:
     """Returns a build folder that lasts as long as this process, and that neither a rebuild nor a commit changes."""
-    revision = _revision()
     build = Path(tempfile.mkdtemp(dir=launch.process_folder()))
     (build / "bin").mkdir()
-    shutil.copy(program("train"), build / "bin")
+    revision = _revision(Path(shutil.copy(program("train"), build / "bin")))
     (build / "bin/revision").write_text(f"{revision} no\n")  # the driver reads this instead of asking git
     for name in ("share", "bin/python"):  # where it looks for datasets and for PyTorch
         (build / name).symlink_to(BUILD / name)

@@ -1,5 +1,6 @@
 """Tests `skewbench paper queue` and --store with the real driver on quadratics, and the committed queue."""
 
+import hashlib
 import os
 import re
 import shutil
@@ -158,7 +159,7 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
     train.unlink()
     shutil.copy(paths.program("train"), train)
     write_file(train.with_name("revision"), f"{REVISION} yes\n")
-    assert "commit them and build" in work.run([*sweep, "--store"], code=1)
+    assert "the driver is not that of 0123456" in work.run([*sweep, "--store"], code=1)
     work.run(sweep)
     write_file(train.with_name("revision"), f"{REVISION} no\n")
     assert "not stored: " in work.run([*sweep, "--store"], code=1)
@@ -170,19 +171,43 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
-def test_new_results_leave_the_revision_clean_and_new_sources_do_not(tmp_path, monkeypatch):
+def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, monkeypatch):
     monkeypatch.setattr(storing, "ROOT", tmp_path)
     monkeypatch.setattr(storing, "BUILD", tmp_path / "build")
-    with pytest.raises(Error, match="this driver has none"):
-        storing.copy_driver()
-    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@example.org"]
-    for words in (["init"], ["commit", "--allow-empty", "--no-gpg-sign", "-m", "test"]):
-        subprocess.run([*git, *words], check=True, capture_output=True)
+    monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
+    source = tmp_path / "bench/train/train_main.cc"
+
+    def git(*words):
+        author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
+        subprocess.run(["git", "-C", tmp_path, *author, *words], check=True, capture_output=True)
+
+    def build():
+        listing = f"{hashlib.sha256(source.read_bytes()).hexdigest()}  bench/train/train_main.cc\n"
+        write_file(tmp_path / "build/bin/train", f"code\0{listing}\0code", executable=True)
+
+    def assert_refused(message):
+        with pytest.raises(Error, match=message):
+            storing.copy_driver()
+
+    write_file(source, "first")
+    build()
+    assert_refused("the driver has none")
+    git("init")
+    git("add", "bench")
+    git("commit", "-m", "first")
     write_file(tmp_path / "results/stored/mine.csv", "")
     assert re.fullmatch(r"\w{40,} no\n", (storing.copy_driver() / "bin/revision").read_text())
-    write_file(tmp_path / "bench/train/mine.cc", "")
-    with pytest.raises(Error, match="commit them"):
-        storing.copy_driver()
+    write_file(source, "second")
+    build()
+    assert_refused("Commit your changes")
+    write_file(source, "third")
+    git("commit", "-am", "committed, but not built")
+    assert_refused("make build")
+
+
+def test_the_real_driver_lists_its_sources():
+    sources = storing._sources(paths.program("train"))
+    assert re.fullmatch("[0-9a-f]{64}", sources["bench/train/algorithms/d_psgd.cc"])
 
 
 def committed_configs(number):
