@@ -160,7 +160,7 @@ def test_ranks_are_at_most_the_workers_and_a_dry_run_writes_nothing(work):
 
 def test_bad_options_are_named(work):
     work.write('[[grid]]\nskew = "iid"\n')
-    assert "no case of trial matches 'nothing'" in work.sweep("run", "--only", "nothing", code=1)
+    assert "sweep.toml matches 'nothing'" in work.sweep("run", "--only", "nothing", code=1)
     assert "'(' is not a regular expression" in work.sweep("run", "--only", "(", code=2)
     assert "expected OPTION=VALUE" in work.sweep("run", "--set", "lr", code=2)
     work.environment["MPIRUN"] = "no_such_mpirun"
@@ -202,7 +202,8 @@ def launch_lines(work, monkeypatch, capsys):
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "4,5,6,7")
     monkeypatch.setattr(launch, "cores", lambda: 8)
     monkeypatch.setattr(launch, "gpus", lambda: 4)
-    monkeypatch.setattr(launch, "_owns_cpuset", lambda: True)
+    monkeypatch.setattr(launch, "default_ranks", lambda on_device, _threads: 4 if on_device else 8)
+    monkeypatch.setattr(launch, "owns_cpuset", lambda: True)
     work.write("[[grid]]\nseed = [1, 2, 3]\n")
 
     def lines(jobs, device="host"):
@@ -284,4 +285,4 @@ GRID = '[[grid]]\nskew = "iid"\n'
 def test_an_invalid_sweep_file_is_rejected(work, text, message):
     work.write(text, head="")
     with pytest.raises(Error, match=message):
-        sweep_file.load(work.file).sweep()
+        sweep_file.load(work.file).sweep(untuned="guess")
