@@ -131,7 +131,7 @@ def test_the_closest_set_up_is_chosen(write):
 
 def test_published_and_other_learning_rates_are_two_tables(write):
     name = "relaysum-table2"
-    options = {"algorithm": "relaysgd", "topology": "double_binary_trees", "skew": "dirichlet-published:1"}
+    options = {"algorithm": "relaysgd", "topology": "double_binary_trees:pytorch", "skew": "dirichlet-published:1"}
     write(options | {"momentum": "0", "lr": "1.2"}, 0.80, name)
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]

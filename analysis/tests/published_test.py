@@ -108,7 +108,7 @@ def test_a_table_makes_the_cases_that_fill_it():
     file = sweep_named("relaysum-table2", "relaysum-table2")
     assert [file.defaults[key] for key in ("model", "device", "eval-full")] == ["vgg11_relaysum", "cuda", 2]
     assert len(file.content["grid"]) == 2 * 26  # at the published rate and at a tuned one
-    options = {"algorithm": "relaysgd", "topology": "double_binary_trees", "momentum": "0", "lr": "0.6"}
+    options = {"algorithm": "relaysgd", "topology": "double_binary_trees:pytorch", "momentum": "0", "lr": "0.6"}
     assert options | {"skew": "split:relaysum-0.1", "seed": [1, 2, 3]} in file.content["grid"]
 
 
