@@ -196,4 +196,4 @@ def test_usual_names(partition, pattern):
 def test_split_runs_the_program_whose_error_lists_the_folder(home, cli):
     write_file(home / "data/cifar-10-batches-py/data_batch_1", b"")
     done = cli("data", "split", "--dataset", "cifar10", "--data", home / "data", code=1)
-    assert re.search("contains cifar-10-batches-py.*Python version", done.stderr)
+    assert re.search("contains cifar-10-batches-py.*data fetch cifar10.*--from .*Python version", done.stderr)
