@@ -146,7 +146,10 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     if not any(cell.is_accuracy for cell in table.cells):
         renamed["difference"] = "difference in %"
     header = ["", table.axis, "published", *(renamed.get(column, column) for column in columns)]
-    return Block(f"{table.title}; at {RATES[rate]}" if judgements else table.title, header, rows, 2)
+    title = table.title
+    if judgements:
+        title += "; at the paper's learning rates" if rate == SAME else "; at our own learning rates"
+    return Block(title, header, rows, 2)
 
 
 def unique(texts: Iterable[str], separator: str = ", ") -> str:
