@@ -32,6 +32,15 @@ def option_value(options: Sequence[str], name: str) -> str:
     return values[-1] if values else ""
 
 
+def _unused_stem(name: str) -> Path:
+    """Returns the path of a new measurement's files, without their suffix. It names the time."""
+    while True:
+        stem = time.strftime(f"{name}-%Y%m%d-%H%M%S")
+        if not any(RESULTS.glob(f"{stem}*")):
+            return RESULTS / stem
+        time.sleep(0.1)  # a loop may submit several jobs in a second
+
+
 class Target:
     """Where a benchmark runs: on this machine, or on the cluster of a cluster file."""
 
@@ -40,7 +49,7 @@ class Target:
         self.dry_run = dry_run
         self.cluster = slurm.read_cluster(cluster_path) if cluster_path else None
         self.build = self.cluster.build if self.cluster else paths.BUILD
-        self.stem = RESULTS / time.strftime(f"{name}-%Y%m%d-%H%M%S")  # of this measurement's files
+        self.stem = _unused_stem(name)
 
     def program(self, name: str) -> Path:
         """Returns the path of a compiled program. Raises Error if it is not built, except in a dry run."""

@@ -145,7 +145,8 @@ class Cluster:
         if program.exists():
             return
         build = program.parents[1]
-        make = f"make build BUILD={shlex.quote(relative(build))}"
+        folder = build.name if build.parent == ROOT else relative(build)
+        make = f"make build BUILD={shlex.quote(folder)}"
         if build == self.build != BUILD:
             make += f" MARCH={self.march}"
         message = f"{relative(program)} is not built; run `{make}`"

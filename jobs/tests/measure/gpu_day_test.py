@@ -132,7 +132,7 @@ class CommandsTest(FolderTest):
         self.commands = capture([sys.executable, "-m", "skewbench", *listing])[1]
 
     def test_the_programs_object_only_to_the_missing_device(self):
-        commands = set(re.findall(r'"\$build"/bin/.*|^"\$python".*lenet', self.commands, re.M))
+        commands = set(re.findall(r'^"\$python".*|"\$build"/bin/.*', self.commands, re.M))
         self.assertGreater(len(commands), 10)
         environment = {
             **launch.environment(),
