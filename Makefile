@@ -78,7 +78,7 @@ test-full: ready-to-test ## the same, with the long tests
 	+$(if $(and $(findstring undle,$(or $(ONLY),bundle)),$(CAN_BUNDLE)),$(MAKE) --no-print-directory bundle)
 	$(RUN_TESTS) --full
 
-test-gpu: ## run the CUDA tests on a GPU; writes results/gpu/
+test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(if $(NVCC),,echo 'test-gpu: there is no nvcc, so there are no CUDA kernels to test' >&2; exit 1)
 	$(call set_up,benchmark fashion_mnist tools)
 	$(REPORT_MISSING_LIBRARIES)

@@ -27,7 +27,7 @@ LINK = re.compile(r"\]\((?!\w+:)(?P<file>[^)#\s]*)(?:#(?P<anchor>[^)\s]*))?\)")
 # A path from the top in backticks. Capitals mark a placeholder, as in jobs/sweeps/NAME.toml.
 NAMED_FILE = re.compile(rf"`((?:{'|'.join(TOP_FOLDERS)})/[a-z0-9_./-]*(?:README\.md)?)`")
 # Commands create these.
-CREATED_FOLDERS = ("results/runs", "results/tuning", "results/splits", "results/comparison", "results/gpu")
+CREATED_FOLDERS = ("results/runs", "results/tuning", "results/splits", "results/comparison", "results/bench")
 
 
 def check_limits(paths: list[str], texts: dict[str, str]) -> Iterator[str]:
