@@ -87,7 +87,8 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
         return
 
     complete = sum(known[case.name].complete for case in sweep.cases)
-    say(f"{sweep.name}: {len(sweep.cases)} cases, {complete} with a result, {len(due)} to run, in {folder}")
+    count = "1 case" if len(sweep.cases) == 1 else f"{len(sweep.cases)} cases"
+    say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
