@@ -6,7 +6,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from skewbench.paths import ROOT
+from skewbench.paths import IN_CLONE, ROOT
 
 PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
 # These keep the paths that they have in a clone.
@@ -40,6 +40,9 @@ exec python3 "$@"
 
 def git_state() -> tuple[str, str]:
     """Returns the commit, and "yes" or "no" for whether files differ from it. Without git both are "unknown"."""
+    if not IN_CLONE:
+        commit, changed = (ROOT / "build/bin/revision").read_text().split()
+        return commit, changed
 
     def ask(*words: str) -> str:
         command = ["git", "--no-optional-locks", "--git-dir=.git", *words]
