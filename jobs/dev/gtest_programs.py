@@ -79,8 +79,3 @@ def find(root: Path) -> list[Program]:
             name = str(path.relative_to(root).with_suffix(""))
             programs.append(Program(name, path.read_text(encoding="utf-8")))
     return sorted(programs, key=lambda program: program.name)
-
-
-def for_gpu(root: Path) -> list[Program]:
-    """Returns the test programs that run on a real GPU."""
-    return [program for program in find(root) if program.runs_cuda and not program.tests_emulator]

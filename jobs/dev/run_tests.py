@@ -77,11 +77,11 @@ def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> li
     """Returns one invocation for each number of ranks and each thread order."""
     if cuda == "none" and (program.runs_cuda or program.tests_emulator):
         return [Invocation(program.name, skip="no nvcc: CUDA kernels are not built")]
-    path = program.path(BUILD, on_gpu=cuda == "gpu")
+    path = program.path(BUILD)
     invocations = [Invocation(program.name, [str(path)], environment=program.environment(full), program=path)]
     if program.uses_mpi:
         invocations = list(on_each_rank_count(invocations[0], program.ranks(full), full))
-    if not program.runs_cuda or cuda == "gpu":
+    if not program.runs_cuda:
         return invocations
     ordered = []
     for order in program.thread_orders(full):
@@ -92,8 +92,7 @@ def invocations_of(program: gtest_programs.Program, full: bool, cuda: str) -> li
 
 def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str) -> Iterator[Invocation]:
     """Yields the programs whose name matches `only`, and the others narrowed to their matching tests."""
-    programs = gtest_programs.for_gpu(root) if cuda == "gpu" else gtest_programs.find(root)
-    for program in programs:
+    for program in gtest_programs.find(root):
         filters = ":".join(program.filters(only))
         for invocation in invocations_of(program, full, cuda):
             if only.search(invocation.name):
@@ -107,8 +106,6 @@ def pytorch_invocation(name: str, arguments: list[str]) -> Invocation:
     python = os.environ.get("SKEWBENCH_PYTHON") or str(BUILD / "bin/python")
     if not shutil.which(python):
         return Invocation(name, skip="PyTorch is not set up; `make python` installs it or says why it cannot")
-    if b"No module named" in subprocess.run([python, "-c", "import pytest"], capture_output=True).stderr:
-        return Invocation(name, skip=f"{python} has no pytest")
     return Invocation(name, [python, *arguments], environment={"SKEWBENCH_PYTHON": python, "OMP_NUM_THREADS": "1"})
 
 
@@ -238,7 +235,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
 
 
 @click.command()
-@click.option("--cuda", type=click.Choice(["on_cpu", "gpu", "none"]), default="none", help="Where CUDA kernels run.")
+@click.option("--cuda", type=click.Choice(["on_cpu", "none"]), default="none", help="Where CUDA kernels run.")
 @click.option("--full", is_flag=True, help="Include the long tests.")
 @click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
 @click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
@@ -247,7 +244,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
 def main(cuda: str, full: bool, only: str, targets: bool, timeout: float | None, root: Path) -> None:
     """Run the C++ and Python tests, and count them."""
     pattern = parse_only(only)
-    invocations = [] if cuda == "gpu" else list(pytest_invocations(root, pattern))  # the longest start first
+    invocations = list(pytest_invocations(root, pattern))  # the longest start first
     invocations += gtest_invocations(root, pattern, full, cuda)
     if targets:
         for program in programs_to_build(invocations):

@@ -215,7 +215,6 @@ def test_without_nvcc_cuda_tests_are_skipped_by_name(project):
     assert (project.run("--cuda", "none"), project.code) == ("1 passed, 0 failed, 2 skipped", 0)
     assert "SKIPPED kernels/a_cuda_test: no nvcc" in project.output
     assert project.run("--cuda", "on_cpu") == "1 passed, 4 failed, 0 skipped", "with nvcc they must be built"
-    assert project.run("--cuda", "gpu") == "0 passed, 1 failed, 0 skipped"
 
 
 PYTHON_TESTS = """
