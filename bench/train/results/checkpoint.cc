@@ -288,6 +288,7 @@ Past Checkpoints::read(const StateTable& state) {
   share.transfer(past.rows);
   fit_ranks(past.costs, communicator_.size());
   for (EvaluationRow& row : past.rows) fit_ranks(row, communicator_.size());
+  polled_ = MPI_Wtime(), polled_step_ = past.costs.step;  // demand() must not count the earlier steps as this attempt's
   return past;
 }
 
