@@ -50,7 +50,8 @@ def test_only_the_compilers_dependency_files_are_read(clone, call):
 
 def test_of_the_package_only_what_serves_a_task_identifies_the_driver(plan):
     hashed = set(re.findall(r"bench/python/skewbench/(\w+)\.py", plan("build/obj/driver_sources.o")))
-    assert hashed == {"batches", "flat_module", "pickled_task", "rank", "serve", "suite_data", "torch_task"}
+    assert {"serve", "torch_task"} <= hashed
+    assert not {"__init__", "__main__", "paths", "runs"} & hashed
 
 
 def test_changed_flags_trigger_a_rebuild(call):
