@@ -127,10 +127,18 @@ class StoredRun(Run):
 
 def runs(sweep: str | None = None) -> list[StoredRun]:
     """Returns the stored runs of a sweep, or of all sweeps, repeats included. Raises Error for a damaged file."""
+    shipped = _runs_in(SHIPPED, sweep)
+    if FOLDER.resolve() == SHIPPED.resolve():
+        return shipped
+    # A copy of a shipped run is no repeat.
+    known = {(run.name, run.started) for run in shipped}
+    return shipped + [run for run in _runs_in(FOLDER, sweep) if (run.name, run.started) not in known]
+
+
+def _runs_in(folder: Path, sweep: str | None) -> list[StoredRun]:
     found = []
-    for folder in dict.fromkeys([SHIPPED, FOLDER]):
-        for path in sorted(folder.glob(f"{sweep or '*'}.csv")):
-            found += read(path)
+    for path in sorted(folder.glob(f"{sweep or '*'}.csv")):
+        found += read(path)
     return found
 
 

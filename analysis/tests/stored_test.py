@@ -3,6 +3,7 @@
 import concurrent.futures
 import csv
 import dataclasses
+import shutil
 
 import numpy as np
 import pytest
@@ -212,3 +213,13 @@ def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):
     stored.add(file.name, run)
     rows = {cell: texts["ours"] for (_, cell), texts in table_rows(file.name).items()}
     assert [rows[f"round {number}/iid"] for number in (1, 2, 3)] == ["70.0 n=1", "80.0 n=1", "nan"]
+
+
+def test_a_copy_of_the_shipped_runs_is_not_counted_again(tmp_path, monkeypatch):
+    shipped = paths.ROOT / "results/stored"
+    monkeypatch.setattr(stored, "SHIPPED", shipped)
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "copied")
+    count = len(stored.runs("scaling"))
+    stored.FOLDER.mkdir()
+    shutil.copy(shipped / "scaling.csv", stored.FOLDER)
+    assert len(stored.runs("scaling")) == count > 0
