@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import importlib
 import importlib.util
 import os
@@ -35,6 +36,23 @@ class Commands(click.Group):
         if name not in COMMANDS:
             return None
         return importlib.import_module(f"skewbench.jobs.commands.{name}").command
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
+        if args[0] not in COMMANDS and not ctx.resilient_parsing:
+            names = self._spellings(ctx)
+            nearest = difflib.get_close_matches(args[0], names, n=1)
+            if nearest:
+                ctx.fail(f"No such command '{args[0]}'. Did you mean `skewbench {names[nearest[0]]}`?")
+        return super().resolve_command(ctx, args)
+
+    def _spellings(self, ctx: click.Context) -> dict[str, str]:
+        """Returns the full name of every command and subcommand, by what a user might type for it."""
+        names = {name: name for name in COMMANDS}
+        for group in COMMANDS:
+            for name in getattr(self.get_command(ctx, group), "commands", ()):
+                names.setdefault(name, f"{group} {name}")
+                names[f"{group}-{name}"] = f"{group} {name}"
+        return names
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Commands"):

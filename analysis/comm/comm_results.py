@@ -35,7 +35,9 @@ def read(path: str | Path) -> CommResult:
                 columns[name] = values[:].tolist()
     except FileNotFoundError:
         raise Error(f"there is no file {path}") from None
-    except (OSError, KeyError, ValueError) as error:
+    except KeyError:
+        raise Error(f"{path} is not a result of comm_bench; `skewbench report` compares training runs") from None
+    except (OSError, ValueError) as error:
         raise Error(f"{path} cannot be read as a result of comm_bench: {error}") from None
     missing = sorted(COLUMNS - set(columns))
     if missing:

@@ -194,7 +194,7 @@ def as_markdown(block: Block) -> str:
 
 
 def as_latex(block: Block) -> str:
-    """Returns a `table` environment for the package booktabs. The title is its caption."""
+    """Returns a `table` environment for booktabs and graphicx, with the title as caption. A wide table shrinks."""
 
     def escaped(text: object) -> str:
         return str(text).translate(str.maketrans(LATEX))
@@ -206,11 +206,12 @@ def as_latex(block: Block) -> str:
     if block.title:
         lines.append(rf"\caption{{{escaped(block.title)}}}")
     alignment = "l" * block.labels + "r" * (len(block.header) - block.labels)
+    lines.append(r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%")
     lines += [rf"\begin{{tabular}}{{{alignment}}}", r"\toprule"]
     if block.groups():
         groups = [rf"\multicolumn{{{count}}}{{c}}{{{escaped(group)}}}" for group, count in block.groups()]
         lines.append(" & ".join(groups) + r" \\")
-    lines += [line(block.names()), r"\midrule", *map(line, block.rows), r"\bottomrule", r"\end{tabular}"]
+    lines += [line(block.names()), r"\midrule", *map(line, block.rows), r"\bottomrule", r"\end{tabular}}"]
     lines += [rf"\par{{\footnotesize {escaped(note)}\par}}" for note in block.notes]
     return "\n".join([*lines, r"\end{table}"])
 

@@ -45,7 +45,8 @@ def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTING
             continue
         parts.append(_setting_text(option, values[0]))
     title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name
-    return [title, f"{len(grid.cases)} cases: {tally(grid.cases) or 'no results yet'}"]
+    count = "1 case" if len(grid.cases) == 1 else f"{len(grid.cases)} cases"
+    return [title, f"{count}: {tally(grid.cases) or 'no results yet'}"]
 
 
 def _setting_text(option: str, value: str) -> str:

@@ -264,11 +264,18 @@ def _split_file(options: dict) -> Path:
 
 
 def _label(cases: list[Case]) -> None:
-    """Labels each case with the parts of its name that not all cases share. A single case gets its whole name."""
+    """Labels each case with the parts of its name that not all cases share. A single case gets its whole name.
+
+    Options such as lr=0.1 are left out if the other parts tell all cases apart.
+    """
     parts = [re.split("[/ ,]", case.name) for case in cases]
     counts = collections.Counter(part for own in parts for part in set(own))
-    for case, own in zip(cases, parts):
-        case.label = "/".join(part for part in own if counts[part] < len(cases)) or case.name
+    varied = [tuple(part for part in own if counts[part] < len(cases)) for own in parts]
+    short = [tuple(part for part in own if not re.match(r"[\w-]+=", part)) for own in varied]
+    if all(short) and len(set(short)) == len(cases):
+        varied = short
+    for case, own in zip(cases, varied):
+        case.label = "/".join(own) or case.name
 
 
 def _name_files(cases: list[Case]) -> None:
@@ -283,6 +290,8 @@ def _name_files(cases: list[Case]) -> None:
 
 
 def _check_structure(content: dict, path: Path | str) -> None:
+    if "paper" in content:
+        raise Error(f"{path} is a published table; use `skewbench paper run` or `show` with {Path(path).stem}")
     for key, value in content.items():
         if key not in KEYS:
             raise unknown(f"key in {path}", key, KEYS)
@@ -317,5 +326,5 @@ def _check_options(options: dict, where: str, known: set[str], allow_lists: bool
             raise unknown(f"option in {where}", name, known)
         values = value if allow_lists and isinstance(value, list) else [value]
         if not values or not all(isinstance(item, (str, int, float)) for item in values):
-            ending = ", or a list of them" if allow_lists else ""
+            ending = ", or a list of them" if allow_lists else "; lists belong in [[grid]]"
             raise Error(f"{where}: '{name}' must be a string, a number, true or false{ending}")

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 import sys
 
 import click
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.jobs.run import train
 
 # The driver answers these by itself, without MPI.
@@ -27,6 +28,15 @@ class TrainCommand(click.Command):
             return
         _title, _, options = driver_help.partition("\n\n")
         formatter.write(f"\n{options}")
+
+
+def _with_found_example(word: str) -> str:
+    """Lets `--task bench/python/examples/FILE.py` work from any folder."""
+    example = re.fullmatch(r"(--task=)?(bench/python/examples/\w+\.py)(.*)", word)
+    if not example:
+        return word
+    option, file, arguments = example.groups("")
+    return f"{option}{paths.find(file)}{arguments}"
 
 
 @click.command(cls=TrainCommand, context_settings={"ignore_unknown_options": True})
@@ -47,7 +57,7 @@ def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
     Defaults are in brackets, and `skewbench list` shows the names to choose from. Without --out, the result goes to
     results/runs/train/. SIGUSR1 saves a checkpoint and stops with exit code 42; the same command then resumes.
     """
-    options = list(options)
+    options = [_with_found_example(word) for word in options]
     if QUERIES.intersection(options):
         os.execv(train.driver(), [train.driver(), *options])
 

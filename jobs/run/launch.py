@@ -411,7 +411,8 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
         stderr=subprocess.PIPE,
         start_new_session=True,
     )
-    forwarder = threading.Thread(target=sys.stderr.writelines, args=[watch(process, process.stderr)], daemon=True)
+    errors = _without_exit_report(watch(process, process.stderr))
+    forwarder = threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)
     forwarder.start()
     try:
         code = process.wait()
@@ -419,6 +420,22 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
         end(process)
         forwarder.join(5)
     return code if code >= 0 else 128 - code
+
+
+def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:
+    """Drops the boxes in which Open MPI says that a rank's exit code is not 0. The rank has said why."""
+    box = []
+    for line in lines:
+        is_rule = line.startswith("-" * 20)
+        if not box and not is_rule:
+            yield line
+            continue
+        box.append(line)
+        if is_rule and len(box) > 1:
+            if not re.search(r"non-zero (exit code|status)", "".join(box)):
+                yield from box
+            box = []
+    yield from box
 
 
 def termination_target(leader: int) -> int:

@@ -14,6 +14,7 @@ from rich.table import Column
 from skewbench.paths import relative
 
 WIDTH = 80
+BAR_WIDTH = 12
 
 
 def duration(seconds: float) -> str:
@@ -41,13 +42,14 @@ class Bars:
 
     def __init__(self) -> None:
         self.visible = sys.stdout.isatty()
+        console = Console(soft_wrap=True)
+        text_width = max(1, console.width - BAR_WIDTH - 4)  # an echoed ^C must not wrap, or a bar stays behind
         self._progress = Progress(
-            BarColumn(bar_width=20),
-            TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=True, ratio=1)),
-            console=Console(soft_wrap=True),
+            BarColumn(bar_width=BAR_WIDTH),
+            TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=True, max_width=text_width)),
+            console=console,
             auto_refresh=False,
             transient=True,
-            expand=True,
         )
 
     def __enter__(self) -> Bars:

@@ -277,7 +277,7 @@ class Runner:
         self._outcomes.append(outcome)
         total = str(self._total())
         count = f"[{len(self._outcomes):{len(total)}}/{total}]"
-        say(f"{count} {outcome.state:<8} {duration(seconds):>11} {_accuracy(outcome):>7}  {task.case.label}")
+        say(f"{count} {outcome.state} {duration(seconds):>5} {_accuracy(outcome):>7}  {task.case.label}")
         if outcome.state in FAILURES:
             self.fail(f"  {outcome.reason}")
         elif outcome.state == "RUNNING":

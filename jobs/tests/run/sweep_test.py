@@ -43,6 +43,13 @@ def test_a_list_is_an_axis_and_equal_cases_are_merged(work):
     assert "merged 1 repeated" in output
 
 
+def test_a_progress_line_names_only_the_options_that_it_needs(work):
+    work.write('[[grid]]\nskew = "iid"\nlr = 0.1\n[[grid]]\nskew = "label"\nlr = 0.2\n')
+    assert re.findall(r"%  (.*)", work.sweep("run"))[:2] == ["iid", "label"]
+    work.write("[[grid]]\nlr = [0.3, 0.4]\n")
+    assert re.findall(r"%  (.*)", work.sweep("run"))[:2] == ["lr=0.3", "lr=0.4"]
+
+
 def test_finished_cases_are_skipped(work):
     work.write('[[grid]]\nskew = ["iid", "label"]\n')
     output = work.sweep("run")
@@ -259,6 +266,7 @@ GRID = '[[grid]]\nskew = "iid"\n'
         (HEAD + '[[grid]]\nskw = "iid"\n', "unknown option in .* 'skw'; did you mean 'skew'"),
         (HEAD + "[defaults]\nworker = 3\n" + GRID, "'worker'; did you mean 'workers'"),
         (HEAD + "rank = 2\n" + GRID, "unknown key in .* 'rank'; did you mean 'ranks'"),
+        ('paper = "RelaySum"\n', "is a published table; use `skewbench paper run`"),
         (HEAD + "ranks = 0\n" + GRID, "'ranks' must be positive"),
         (HEAD + 'ranks = "two"\n' + GRID, "'ranks' has the wrong type"),
         (HEAD + '[[grid]]\nout = "x"\n', "'out' cannot be set"),

@@ -106,3 +106,15 @@ def test_topology_passes_on_arguments_and_exit_code():
     assert "# workers 8," in skewbench("topology", "ring", "8").stdout
     assert "Usage: skewbench topology" in skewbench("topology").stdout
     assert skewbench("topology", "rng", "8").returncode == 1
+
+
+def test_an_example_task_is_found_from_any_folder(cli):
+    for words in (["--task", "bench/python/examples/gpt.py:width=8"], ["--task=bench/python/examples/gpt.py:width=8"]):
+        assert re.search(r"/gpt\.py@\w{8}:width=8/", cli("train", *words, "--show-case").stdout)
+
+
+@pytest.mark.parametrize(
+    ("word", "advice"), [("trian", "train"), ("scoreboard", "paper scoreboard"), ("bench-comm", "bench comm")]
+)
+def test_a_wrong_command_gets_the_nearest_one(cli, word, advice):
+    assert f"Did you mean `skewbench {advice}`?" in cli(word, code=2).stderr
