@@ -34,6 +34,7 @@ class StatedCase:
 
     options: dict[str, str]
     run: Run | None = None
+    outdated: bool = False  # the run is the user's own, and was produced by different sources
 
 
 @dataclass
@@ -62,7 +63,7 @@ def stated_cases(file: sweep_file.SweepFile) -> list[StatedCase]:
         candidates = similar[texts.get("algorithm"), texts.get("seed")]
         outcome = next((one for one in candidates if one.is_stated_by(options)), None)
         if outcome:
-            cases.append(StatedCase(outcome.options | texts, outcome.run))
+            cases.append(StatedCase(outcome.options | texts, outcome.run, outcome.outdated))
         else:
             cases.append(StatedCase(texts))
     return cases

@@ -12,6 +12,7 @@ from skewbench.analysis.papers.claims import BEST_FIRST, NOT_SEEN, SEEN, UNDECID
 from skewbench.analysis.papers.tables import unique
 from skewbench.analysis.report import layout
 from skewbench.analysis.report.result_table import bytes_text, sampling_notes
+from skewbench.analysis.runs.stored import StoredRun
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -76,6 +77,13 @@ def _notes(claim: Claim) -> list[str]:
     diverged = sum(run.diverged for run in runs)
     if diverged:
         notes.append(f"{diverged} of {len(cases)} runs diverged, and count as guessing")
+    own = sum(not isinstance(run, StoredRun) for run in runs)
+    if own:
+        note = f"{own} of {len(cases)} runs are your own"
+        outdated = sum(case.outdated for case in cases)
+        if outdated:
+            note += f", and {outdated} of those are OUTDATED: made by other sources"
+        notes.append(note)
     if len(runs) < len(cases):
         command = "queue" if claim.in_queue else f"claims {claim.name} --run"
         notes.append(f"{len(cases) - len(runs)} of {len(cases)} runs are missing: `skewbench paper {command}`")

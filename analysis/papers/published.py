@@ -10,14 +10,13 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.papers import metrics
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.sweeps.toml_file import read_toml
-from skewbench.paths import ROOT
 
-PUBLISHED = ROOT / "results/published"
-TABLES = ROOT / "jobs/papers"
+PUBLISHED = paths.ROOT / "results/published"
+TABLES = paths.ROOT / "jobs/papers"
 CSV_HEADER = (
     "paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
     "std_kind,seeds,epochs,source"
@@ -248,8 +247,16 @@ def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[Sweep
     files = []
     for sweep, section in sections.items():
         content = _sweep_content(table, sweep, section)
-        files.append(SweepFile(content, rates_path=TABLES / f"{sweep}.rates.toml", path=f"jobs/papers/{name}.toml"))
+        files.append(SweepFile(content, rates_path=_rates_path(sweep), path=f"jobs/papers/{name}.toml"))
     return files
+
+
+def _rates_path(sweep: str) -> Path:
+    """An installed suite may be read-only, so the rates that it does not bring go to the user's folder."""
+    path = TABLES / f"{sweep}.rates.toml"
+    if paths.IN_CLONE or path.exists():
+        return path
+    return paths.WORK / path.name
 
 
 def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:

@@ -41,16 +41,22 @@ class Cell:
             return []
         return [case.run for case in self.cases if case.finished]
 
+    @property
+    def is_under_way(self) -> bool:
+        """Whether some seed has an evaluation, and none has finished, diverged or failed."""
+        has_ended = any(case.finished or case.state in ("DIVERGED", "FAILED") for case in self.cases)
+        return bool(self.runs) and not has_ended
+
     def accuracies(self, metric: str) -> list[float]:
         """Returns the last accuracy of each finished run, in percent."""
         return [run.accuracy_percent(metric)[-1] for run in self.finished]
 
     def accuracy_text(self, metric: str) -> str:
         """Returns "88.6" for one seed, "88.6±0.2" for several, "(74.1)" before any has finished, or a state."""
-        values = self.accuracies(metric)
-        if not values and self.runs and not self.diverged:
+        if self.is_under_way:
             latest = [run.accuracy_percent(metric)[-1] for run in self.runs]
             return f"({np.mean(latest):.1f})"
+        values = self.accuracies(metric)
         if not values:
             return self._state_text()
         mean = round(float(np.mean(values)), 5)  # a tie such as 74.35 must round alike from a result file and a CSV

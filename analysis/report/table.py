@@ -20,6 +20,7 @@ from skewbench.analysis.report.result_table import (
     number,
     sampling_notes,
     tally,
+    worst_state,
 )
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.sweep_cases import SweepResults
@@ -164,8 +165,13 @@ def _cell_text(row: Row, skew: str, text: CellText) -> str:
     if skew not in row.cells:
         return NO_CASE
     cell = row.cells[skew]
-    is_outdated = any(case.outdated for case in cell.cases)
-    return text(cell) + OUTDATED_MARK * is_outdated
+    shown = text(cell)
+    if any(case.outdated for case in cell.cases):
+        shown += OUTDATED_MARK
+    doubtful = [case for case in cell.cases if case.finished and case.state not in ("PASSED", "OUTDATED", "DIVERGED")]
+    if doubtful:
+        shown += f" {worst_state(doubtful).lower()}"
+    return shown
 
 
 def _sampling_notes(grid: Grid) -> list[str]:
@@ -212,18 +218,17 @@ def _method_notes(grid: Grid) -> list[str]:
 
 
 def _mark_notes(grid: Grid) -> list[str]:
-    sound = [cell for cell in grid.cells if not cell.diverged]
-    marks = {
-        "(in brackets): not finished, the latest evaluation so far": any(
-            cell.runs and not cell.finished for cell in sound
-        ),
-        "(k/n): only k of n seeds have finished": any(0 < len(cell.finished) < len(cell.cases) for cell in sound),
-        f"{NO_CASE}: no such case": len(grid.cells) < len(grid.rows) * len(grid.skews),
-        f"{OUTDATED_MARK} OUTDATED: made by other sources; `skewbench sweep run FILE --again all` repeats them": any(
-            case.outdated for case in grid.cases
-        ),
-    }
-    return [note for note, is_used in marks.items() if is_used]
+    notes = []
+    if any(cell.is_under_way for cell in grid.cells):
+        notes.append("(in brackets): not finished, the latest evaluation so far")
+    if any(0 < len(cell.finished) < len(cell.cases) for cell in grid.cells):
+        notes.append("(k/n): only k of n seeds have finished")
+    if len(grid.cells) < len(grid.rows) * len(grid.skews):
+        notes.append(f"{NO_CASE}: no such case")
+    if any(case.outdated for case in grid.cases):
+        command = "skewbench sweep run FILE --again all"
+        notes.append(f"{OUTDATED_MARK} OUTDATED: made by other sources; `{command}` repeats them")
+    return notes
 
 
 def summary(grid: Grid) -> str:

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
 
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
+UNSTATED = {"skew": "iid", "seed": "1"}  # the driver's defaults, which a case string does not tell from stated values
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
 # Ordered worst first. The verdict column shows the worst state in its row.
@@ -69,8 +70,9 @@ class Outcome:
 
         Only the driver knows the defaults, so the sweep must state the main options and all that the case string names.
         """
-        if not all(same_value(self.options.get(name), str(value)) for name, value in options.items()):
-            return False
+        for name, value in (UNSTATED | options).items():
+            if not same_value(self.options.get(name), str(value)):
+                return False
         needed = {"dataset", "algorithm", "topology", "workers", *re.findall(r"/([a-z-]+)=", self.case)}
         return needed <= options.keys()
 

@@ -200,11 +200,14 @@ def differences(stored_run: StoredRun, run: Run) -> list[str]:
 
 
 def merge(own: list[Outcome], stored: dict[str, Outcome]) -> list[Outcome]:
-    """Returns the `own` outcomes, and the `stored` ones for all cases that have no finished result."""
+    """Returns the `own` outcomes, and the `stored` ones for all cases that have neither finished nor failed."""
     names = {outcome.name for outcome in own}
     merged = [outcome for name, outcome in stored.items() if name not in names]
     for outcome in own:
-        merged.append(outcome if outcome.finished else stored.get(outcome.name, outcome))
+        if outcome.finished or outcome.state in ("FAILED", "UNREADABLE"):
+            merged.append(outcome)
+        else:
+            merged.append(stored.get(outcome.name, outcome))
     return merged
 
 

@@ -50,9 +50,6 @@ def load_sweep(file: sweep_file.SweepFile | Path | str, runs: Path | None = None
         sweep = collect(file.name, folder, expected, check_build=True, only_expected="brief" in file.content)
         everything = stored.outcomes()
         matching = {case.name: everything[case.name] for case in expected if case.name in everything}
-    for own in sweep.cases:
-        if own.state in ("FAILED", "UNREADABLE") and own.name in matching:
-            sweep.notes.append(f"{own.state} here, so its stored run is shown: {own.name} ({own.reason})")
     sweep.cases = stored.merge(sweep.cases, matching)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")

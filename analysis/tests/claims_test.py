@@ -175,6 +175,8 @@ def test_stored_and_own_runs_of_the_stated_cases_count(tmp_path, no_runs):
     for seed in (1, 2, 3, 4):
         stored.add("another-sweep", read_run(write(tmp_path, seed, 0.9)))
     write(no_runs / "claim", 5, 0.2, lr="0.4")  # another case
+    write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
     assert re.search(r"(?s)good \| UNDECIDED .* only 4 of 5 seeds.* `skewbench paper claims claim --run`", page())
     write(no_runs / "claim", 5, 0.9)
     assert "| good | SEEN | fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds | accuracy in %: 90.00 (90.00" in page()
+    assert "1 of 5 runs are your own, and 1 of those are OUTDATED" in page()

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from skewbench import Error, paths
+from skewbench import Error, paths, paths
 from skewbench.analysis.papers import comparison, metrics, published
 from skewbench.analysis.runs.outcome import same_value
 from skewbench.analysis.sweeps import driver, sweep_file
@@ -200,3 +200,10 @@ def test_tuned_rates_add_cases_to_those_at_published_rates(tmp_path, splits_else
     file.rates_path.write_text('"algorithm=gaia norm=group skew=iid" = 0.07\n')
     rates = [case.config["lr"] for case in file.sweep(untuned="skip").cases]
     assert (len(rates), rates.count("0.07")) == (17 * 3, 3)
+
+
+def test_an_installed_suite_keeps_new_rates_outside_itself(tmp_path, monkeypatch):
+    monkeypatch.setattr(paths, "IN_CLONE", False)
+    monkeypatch.setattr(paths, "WORK", tmp_path)
+    assert published.sweep_files("relaysum-table2")[0].rates_path == tmp_path / "relaysum-table2.rates.toml"
+    assert published.sweep_files("relaysum-figure2")[0].tuned()

@@ -295,3 +295,18 @@ def test_a_label_names_what_sets_its_row_apart(runs):
         "D-PSGD (social network, lr 0.1)",
         "D-PSGD (social network, lr 0.2)",
     ]
+
+
+def test_a_case_that_failed_midway_is_not_shown_as_unfinished(runs):
+    path = runs.write([[0.1, 0.1], [0.5, 0.7]], state="interrupted")
+    assert runs.cell().accuracy_text("mean") == "(60.0)"
+    path.with_name(path.name.replace("interrupted-1.txt", "log")).write_text("# 2026-01-01T00:00:00Z exit 1\n")
+    assert runs.cell().accuracy_text("mean") == "failed"
+    assert "in brackets" not in runs.text()
+
+
+def test_a_cell_names_a_verdict_other_than_passed(runs):
+    runs.write(options={"seed": "1"})
+    runs.write(options={"seed": "2"}, verdict="NOT_VERIFIED")
+    for block in table.all_blocks(runs.load(), runs.grid()).values():
+        assert all(text.endswith(" not_verified") for text in block.rows[0][1:])
