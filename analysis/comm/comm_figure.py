@@ -77,7 +77,7 @@ def _figure(rows: list[dict], looks: dict[str, dict]) -> plt.Figure:
         axes[columns].set(ylabel="exchange hidden behind\ncomputation (%)", ylim=(0, 100))
     else:
         axes[columns].set(ylabel="bandwidth at the\nbusiest worker (GB/s)", ylim=(0, None))
-    axes[columns - 1].legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+    axes[columns - 1].legend(loc="upper left", bbox_to_anchor=(1, 1))
     title = "{operation} among {workers} workers on {ranks} ranks, in {memory} memory".format(**rows[0])
     if any(row["oversubscribed"] for row in rows):
         title += "\nmore ranks than cores: unreliable times"

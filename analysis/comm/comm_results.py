@@ -8,11 +8,11 @@ from pathlib import Path
 import h5py
 
 from skewbench import Error
+from skewbench.analysis.report.layout import time_text
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
 SIZE_UNITS = {"GB": 10**9, "MB": 10**6, "kB": 10**3, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "B": 1}
-TIME_UNITS = {"s": 1, "ms": 1e-3, "us": 1e-6}
 
 
 @dataclass
@@ -49,17 +49,6 @@ def size_text(count: int) -> str:
     """Formats a vector's size exactly, as briefly as possible: 1 MB, 4 KiB."""
     texts = [f"{count // size} {name}" for name, size in SIZE_UNITS.items() if count % size == 0]
     return min(texts, key=len)
-
-
-def time_text(seconds: float) -> str:
-    """Formats a time with three digits: 4.04 ms."""
-    unit = next((name for name, size in TIME_UNITS.items() if seconds >= 0.9995 * size), "us")
-    value = seconds / TIME_UNITS[unit]
-    if value < 9.995:
-        return f"{value:.2f} {unit}"
-    if value < 99.95:
-        return f"{value:.1f} {unit}"
-    return f"{value:.0f} {unit}"
 
 
 def median_text(row: dict) -> str:

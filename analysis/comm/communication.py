@@ -10,10 +10,10 @@ from pathlib import Path
 import click
 
 from skewbench.analysis.comm.comm_figure import label_log_axis
-from skewbench.analysis.comm.comm_results import size_text, time_text
+from skewbench.analysis.comm.comm_results import size_text
 from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt
 from skewbench.analysis.report import layout
-from skewbench.analysis.report.result_table import bytes_text
+from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.paths import ROOT
 
 RESULTS = ROOT / "results"
@@ -111,8 +111,8 @@ def _transports_figure(rows: list[Timing]) -> plt.Figure:
     label_log_axis(axes[0].xaxis, "B", base=100)
     label_log_axis(axes[0].yaxis, "s")
     axes[0].set_ylabel("a round of gossip")
-    axes[0].legend(frameon=False)
-    axes[1].legend(link, ["the bytes at the link's rate"], frameon=False)
+    axes[0].legend()
+    axes[1].legend(link, ["the bytes at the link's rate"])
     return figure
 
 
@@ -126,7 +126,7 @@ def _codecs_figure(rows: list[Timing]) -> plt.Figure:
     panel.set(xscale="log", yscale="log", ylabel="a round of gossip, predicted")
     label_log_axis(panel.xaxis, "bit/s")
     label_log_axis(panel.yaxis, "s")
-    panel.legend(frameon=False, ncol=2)
+    panel.legend(ncol=2)
     return figure
 
 
@@ -143,7 +143,7 @@ def _steps_figure(rows: list[Timing]) -> plt.Figure:
     times.set_xticks([], minor=True)
     label_log_axis(times.yaxis, "s")
     label_log_axis(wire.yaxis, "B")
-    wire.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+    wire.legend(loc="upper left", bbox_to_anchor=(1, 1))
     return figure
 
 

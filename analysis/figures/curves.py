@@ -68,7 +68,10 @@ def draw(curves: list[Curve], across: Quantity, up: Quantity) -> plt.Figure | No
     has_several_sizes = len({curve.workers for curve in curves}) > 1
     by_title = defaultdict(list)
     for curve in curves:
-        by_title[curve.skew + f", {curve.workers} workers" * has_several_sizes].append(curve)
+        title = curve.skew
+        if has_several_sizes:
+            title += f", {curve.workers} workers"
+        by_title[title].append(curve)
 
     width = PANEL_WIDTHS.get(len(by_title), 2)
     figure, panels, columns = figure_style.panels(len(by_title), across.label, width=width, height=2.2, sharey=True)
@@ -121,9 +124,9 @@ def _draw_curve(panel: plt.Axes, curve: Curve, x: np.ndarray, y: np.ndarray) -> 
 def legend_text(curves: list[Curve]) -> str:
     """Returns the sentences of a caption that explain the bands and crosses of draw()."""
     seeds = max((len(curve.cell.runs) for curve in curves), default=1)
-    text = (
-        "One seed." if seeds == 1 else f"Lines are means over {seeds} seeds; bands span the lowest to the highest seed."
-    )
+    text = "One seed."
+    if seeds > 1:
+        text = f"Lines are means over {seeds} seeds; bands span the lowest to the highest seed."
     if any(curve.cell.diverged for curve in curves):
         text += " A cross ends a curve of which a seed diverged."
     return text

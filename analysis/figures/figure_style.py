@@ -9,6 +9,7 @@ import math
 import os
 import zlib
 from pathlib import Path
+from typing import NamedTuple
 
 # Figures ignore the user's settings. Matplotlib reads them on import, so other modules take `plt` from here.
 os.environ.update(MPLBACKEND="agg", MATPLOTLIBRC=os.devnull)
@@ -162,10 +163,18 @@ def fixed_ticks(scale: axis.Axis, values: list[float]) -> None:
     scale.set_major_formatter(ticker.ScalarFormatter())
 
 
-def name_lines(panel: plt.Axes, ends: list[tuple]) -> None:
-    """Puts a legend to the right of a panel. `ends` holds (x, y, name, look) of each line; the highest comes first."""
-    ends = sorted(ends, key=lambda end: -end[1])
-    handles = [plt.Line2D([], [], label=name, **look) for _, _, name, look in ends]
+class LineEnd(NamedTuple):
+    """Where a line ends, and what the legend shows for it."""
+
+    height: float
+    name: str
+    look: dict
+
+
+def name_lines(panel: plt.Axes, ends: list[LineEnd]) -> None:
+    """Puts a legend to the right of a panel. The line that ends highest comes first."""
+    ends = sorted(ends, key=lambda end: -end.height)
+    handles = [plt.Line2D([], [], label=end.name, **end.look) for end in ends]
     panel.legend(handles=handles, loc="center left", bbox_to_anchor=(1.02, 0.5))
 
 

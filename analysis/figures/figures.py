@@ -142,10 +142,11 @@ def by_skew(grid: Grid) -> Drawing | None:
 
     column_width = max(5.4 / len(grid.skews), 0.12 * len(by_name), 0.08 * max(map(len, grid.skews)))
     figure, (panel,), _ = figure_style.panels(1, width=len(grid.skews) * column_width)
-    for place, members in enumerate(by_name.values()):
+    looks = {curve.name: {**curve.look, "linestyle": "none", "markersize": 5} for curve in lines}
+    for place, (name, members) in enumerate(by_name.items()):
         offset = 0.75 * ((place + 0.5) / len(by_name) - 0.5)  # side by side, so that no bar hides another
         x = [grid.skews.index(curve.skew) + offset for curve in members]
-        look = {**members[0].look, "linestyle": "none", "markersize": 5}
+        look = looks[name]
         for position, curve in zip(x, members):
             workers = [run.accuracy_of_workers(grid.metric)[-1] for run in curve.cell.finished]
             worst, best = np.mean([(values.min(), values.max()) for values in workers], axis=0)
@@ -157,9 +158,7 @@ def by_skew(grid: Grid) -> Drawing | None:
     panel.grid(axis="x", visible=False)
     for column in range(1, len(grid.skews)):
         panel.axvline(column - 0.5, color=QUIET, linewidth=0.6)
-    figure_style.legend_below(
-        figure, {curve.name: {**curve.look, "linestyle": "none", "markersize": 5} for curve in lines}
-    )
+    figure_style.legend_below(figure, looks)
 
     caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. "
     if any(len(curve.cell.finished) > 1 for curve in lines):
@@ -223,7 +222,7 @@ def by_ranks(grid: Grid) -> Drawing | None:
         looks = figure_style.looks_of([series.points[0].options["algorithm"] for series in members])
         for series, look in zip(members, looks):
             _draw_scaling(left, right, series, look)
-            ends.append((None, series.efficiency(series.points[-1]), series.name, look))
+            ends.append(figure_style.LineEnd(series.efficiency(series.points[-1]), series.name, look))
         left.set(title=f"{kind} scaling", ylabel="speed-up", xscale="log", yscale="log")
         right.set(ylabel="efficiency (%)", ylim=(0, 1.05 * right.get_ylim()[1]))
         figure_style.fixed_ticks(left.xaxis, counts)

@@ -27,6 +27,8 @@ from skewbench.paths import ROOT
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
+    from skewbench.analysis.figures.figure_style import LineEnd
+
 SWEEP = ROOT / "jobs/sweeps/accuracy_lost.toml"
 METRICS = {"accuracy": "mean worker", "worst": "worst worker", "average": "averaged model"}
 SHORT = {"exponential_one_peer": "one-peer exp.", "double_binary_trees": "two trees", "classes:1": "1 class"}
@@ -72,8 +74,9 @@ class Setting:
 def read(path: Path = SWEEP) -> list[Setting]:
     """Returns the Settings of a sweep, with their runs. Raises Error if a learning rate is not tuned."""
     file = sweep_file.load(path)
-    for key in file.untuned():
-        raise Error(f"{path} has no tuned rate for {key}")
+    untuned = list(file.untuned())
+    if untuned:
+        raise Error(f"{path} has no tuned rate for {untuned[0]}")
     lines = TUNED_RATE.finditer(file.rates_path.read_text(encoding="utf-8"))
     scores = {line["key"]: float(line["score"]) for line in lines}
     settings = {}
@@ -192,7 +195,7 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
         figure_style.plt.close(figure)
 
 
-def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bool, metric: str) -> list[tuple]:
+def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bool, metric: str) -> list[LineEnd]:
     """Draws the methods on sparse graphs, or the others. Returns the ends of their lines, for name_lines()."""
     from skewbench.analysis.figures import figure_style
 
@@ -208,7 +211,7 @@ def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bo
         axis.fill_between(places, low, high, color=look["color"], alpha=0.15, linewidth=0)
         if not math.isnan(mean[-1]):
             name = f"{methods.name(method.algorithm)}, {_short(method.topology)}"
-            ends.append((places[-1], mean[-1], name, look))
+            ends.append(figure_style.LineEnd(mean[-1], name, look))
     axis.axhline(0, color=figure_style.QUIET, linewidth=1)
     axis.set_xticks(places, list(map(_short, exact)))
     axis.tick_params(labelbottom=True)

@@ -12,13 +12,12 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.analysis.papers import comparison, metrics
-from skewbench.analysis.papers.published import as_list
 from skewbench.analysis.papers.verdict import Interval, mean_interval
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.outcome import same_value
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps import sweep_file
-from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 from skewbench.paths import ROOT
 
 CLAIMS = ROOT / "jobs/claims"
@@ -185,7 +184,8 @@ def _term(cases: list[StatedCase], selection: dict, where: str) -> dict[str, lis
     for case in _matching(cases, selection):
         by_seed[case.options["seed"]].append(case)
     expected = len(sweep_file.combinations(selection))
-    for count in [len(found) for found in by_seed.values()] or [0]:
+    counts = [len(found) for found in by_seed.values()]
+    for count in counts or [0]:
         if count != expected:
             raise Error(f"{where}: {selection} matches {count} cases per seed, not {expected}")
     return by_seed

@@ -11,7 +11,7 @@ from skewbench.analysis.papers import metrics
 from skewbench.analysis.papers.claims import BEST_FIRST, NOT_SEEN, SEEN, UNDECIDED, Claim, Finding
 from skewbench.analysis.papers.tables import unique
 from skewbench.analysis.report import layout
-from skewbench.analysis.report.result_table import bytes_text, sampling_notes
+from skewbench.analysis.report.result_table import sampling_notes
 from skewbench.analysis.runs.stored import StoredRun
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ def _calculation(finding: Finding) -> str:
 
 def _number_text(value: float, metric: str) -> str:
     if metric.startswith("payload"):
-        return bytes_text(value)
+        return layout.bytes_text(value)
     if metric in metrics.TOP_K:
         return f"{value:.2f}"
     three_digits = float(f"{value:.3g}")

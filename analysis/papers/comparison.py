@@ -130,7 +130,7 @@ def _replaced_options(table: PublishedTable, outcome: Outcome) -> dict:
 
 
 def _belongs_to(cell: PublishedCell, outcome: Outcome, replaced: dict) -> bool:
-    is_quadratics = not math.isnan(metrics.lowest_loss(outcome.run))
+    is_quadratics = not math.isnan(outcome.run.lowest_loss)
     if not cell.allowed or is_quadratics != cell.counts_steps:
         return False
     for option, values in cell.allowed.items():

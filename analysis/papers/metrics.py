@@ -57,11 +57,6 @@ def chance_level(run: Run, metric: str) -> float:
     return 100 * TOP_K[metric] / classes
 
 
-def lowest_loss(run: Run) -> float:
-    """Returns the loss at the optimum of quadratics, or NaN for any other task."""
-    return float(run.model.get("lowest_loss", "nan"))
-
-
 def value_of(run: Run, name: str, last: int = 1, epoch: float | None = None) -> float:
     """Returns one number of a run. A diverged run has the accuracy of guessing, and reaches no target.
 
@@ -89,6 +84,6 @@ def value_of(run: Run, name: str, last: int = 1, epoch: float | None = None) -> 
 
 def _has_reached(run: Run, target: str) -> np.ndarray:
     goal, _, kind = target.partition(":")
-    if math.isnan(lowest_loss(run)):
+    if math.isnan(run.lowest_loss):
         return run.accuracy_percent(kind or "mean") >= float(goal)
-    return run.rows["loss_of_average"] - lowest_loss(run) <= float(goal)
+    return run.rows["loss_of_average"] - run.lowest_loss <= float(goal)

@@ -13,7 +13,7 @@ from pathlib import Path
 from skewbench import Error, paths
 from skewbench.analysis.papers import metrics
 from skewbench.analysis.sweeps.sweep_file import SweepFile
-from skewbench.analysis.sweeps.toml_file import read_toml
+from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 
 PUBLISHED = paths.ROOT / "results/published"
 TABLES = paths.ROOT / "jobs/papers"
@@ -143,11 +143,6 @@ def _read_with_parent(name: str) -> dict:
         content["smoke"]["defaults"] = parent["smoke"]["defaults"] | content["smoke"].get("defaults", {})
     inherited = {key: value for key, value in parent.items() if key not in NOT_INHERITED}
     return inherited | content
-
-
-def as_list(value: object) -> list:
-    """Returns a value of a TOML file that may be one item or a list, as a list."""
-    return value if isinstance(value, list) else [value]
 
 
 def _as_text(options: dict) -> dict[str, str]:

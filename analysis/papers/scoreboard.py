@@ -21,7 +21,7 @@ WORST_FIRST = (OFF, UNDECIDED, AGREES)
 
 
 @dataclass
-class Score:
+class CellScore:
     """A published number, and its verdicts from runs in the paper's set-up."""
 
     table: PublishedTable
@@ -34,13 +34,15 @@ class Score:
         if not self.by_rate:
             return verdict.without_runs(self.cell)
         gravest_first = [*reversed(verdict.REASONS), ""]
-        return min(
-            self.by_rate.values(), key=lambda one: (WORST_FIRST.index(one.verdict), gravest_first.index(one.reason))
-        )
+
+        def place(judgement: Judgement) -> tuple[int, int]:
+            return WORST_FIRST.index(judgement.verdict), gravest_first.index(judgement.reason)
+
+        return min(self.by_rate.values(), key=place)
 
 
-def scores_of(table: PublishedTable, results: list[CellResult]) -> list[Score]:
-    """Returns the Scores of a table. Of the cells that read the same runs, only one counts.
+def scores_of(table: PublishedTable, results: list[CellResult]) -> list[CellScore]:
+    """Returns the CellScores of a table. Of the cells that read the same runs, only one counts.
 
     It is one that can get a verdict, if there is any. Among those it is the one at the latest epoch, or else the first.
     """
@@ -52,12 +54,12 @@ def scores_of(table: PublishedTable, results: list[CellResult]) -> list[Score]:
     for cell in sorted(table.cells, key=lambda cell: (bool(cell.no_verdict), -(cell.epoch or 0))):
         runs = frozenset(cell.own_options.items()) if cell.allowed else cell
         if cell.published and runs not in scores:
-            scores[runs] = Score(table, cell, judged[cell])
+            scores[runs] = CellScore(table, cell, judged[cell])
     return list(scores.values())
 
 
-def explain(score: Score) -> str:
-    """Returns the reason for the verdict of a Score that has runs."""
+def explain(score: CellScore) -> str:
+    """Returns the reason for the verdict of a CellScore that has runs."""
     worst = score.worst
     if worst.verdict == AGREES:
         return f"our {_measure(score.cell)} is within {score.cell.margin_text}"
@@ -70,7 +72,7 @@ def explain(score: Score) -> str:
     return text
 
 
-def _explain_off(score: Score) -> str:
+def _explain_off(score: CellScore) -> str:
     worst = score.worst
     rates = [RATES[rate] for rate, one in score.by_rate.items() if one.verdict == OFF]
     only = "only " if len(rates) < len(score.by_rate) else ""
@@ -88,14 +90,14 @@ def _measure(cell: PublishedCell) -> str:
     return "step count" if cell.counts_steps else "saving"
 
 
-def _grouped(scores: Iterable[Score], key: Callable[[Score], str]) -> dict[str, list[Score]]:
+def _grouped(scores: Iterable[CellScore], key: Callable[[CellScore], str]) -> dict[str, list[CellScore]]:
     groups = defaultdict(list)
     for score in scores:
         groups[key(score)].append(score)
     return groups
 
 
-def _counts(scores: list[Score]) -> list[int]:
+def _counts(scores: list[CellScore]) -> list[int]:
     counts = Counter(score.worst.verdict for score in scores)
     return [counts[name] for name in COUNTED]
 
@@ -111,12 +113,15 @@ def repeats_note(runs: list[stored.StoredRun]) -> str:
     for run in runs:
         by_case[run.name].append(run)
     repeated = [group for group in by_case.values() if len(group) > 1]
-    same = sum(not any(stored.differences(first, other) for other in others) for first, *others in repeated)
+    same = 0
+    for first, *others in repeated:
+        if not any(stored.differences(first, other) for other in others):
+            same += 1
     return f"{len(repeated)} stored cases ran again, also with later revisions: {same} gave the same bits"
 
 
 class Scoreboard:
-    """The Scores of all tables. `outcomes` are those of comparison.stored_runs(). Raises Error."""
+    """The CellScores of all tables. `outcomes` are those of comparison.stored_runs(). Raises Error."""
 
     def __init__(self, outcomes: dict[str, Outcome]) -> None:
         self.tables = [published.load_table(name) for name in published.table_names()]

@@ -41,7 +41,7 @@ def list_block() -> Block:
         on_gpu = costs.Estimate(math.nan)
         if on_cpu.processors:
             operations = sum(map(known.operations, runs))
-            on_gpu = costs.Estimate(gpu_model.predict(gpu, 0, 0, operations, 0, False).seconds)
+            on_gpu = costs.Estimate(operations / gpu["float32_flops"])
         rows.append([table.name, data_of(table.cells[0]), len(runs), on_cpu.hours, on_gpu.hours])
     notes = [
         f"core-hours: estimated from speeds measured on {', '.join(sorted(processors))}. Quadratics take seconds a run",

@@ -1,4 +1,7 @@
-"""One small table with a title and notes, rendered as terminal text, Markdown, LaTeX, CSV or HTML."""
+"""One small table with a title and notes, rendered as terminal text, Markdown, LaTeX or CSV.
+
+Bytes and times in tables are formatted here too.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +9,7 @@ import collections
 import csv
 import io
 import itertools
-import sys
 import textwrap
-import unicodedata
 from dataclasses import dataclass, field
 
 import rich.console
@@ -17,6 +18,7 @@ import rich.table
 WIDTH = 80
 FORMATS = ("text", "markdown", "latex", "csv")  # what commands offer as --format
 GAP = 2  # spaces between two columns of text
+TIME_UNITS = {"s": 1, "ms": 1e-3, "us": 1e-6}
 
 LATEX = {
     **{character: "\\" + character for character in "&%$#_{}"},
@@ -46,8 +48,6 @@ LATEX = {
     "θ": r"$\theta$",
     "µ": r"$\mu$",
 }
-# For terminals whose encoding lacks these characters.
-ASCII = {"±": "+-", "×": "x", "·": ".", "−": "-", "→": "->", "↑": "^", "↓": "v", "†": "+", "‡": "!", "µ": "u"}
 
 
 @dataclass
@@ -76,29 +76,37 @@ class Block:
 
 
 def render(block: Block, format: str = "text") -> str:
-    """Returns the table in one of FORMATS or as "html", without a final newline. CSV has no title and no notes."""
-    renderers = {"text": as_text, "markdown": as_markdown, "latex": as_latex, "csv": as_csv, "html": as_html}
+    """Returns the table in one of FORMATS, without a final newline. CSV has no title and no notes."""
+    renderers = {"text": as_text, "markdown": as_markdown, "latex": as_latex, "csv": as_csv}
     return renderers[format](block)
 
 
 def show(*parts: Block | str, format: str = "text") -> None:
-    """Prints tables and ready texts, with an empty line between them. No locale makes it fail."""
+    """Prints tables and ready texts, with an empty line between them."""
     text = "\n\n".join(part if isinstance(part, str) else render(part, format) for part in parts)
-    print(printable(text), flush=True)
+    print(text, flush=True)
 
 
-def printable(text: str) -> str:
-    """Replaces the characters that the encoding of standard output lacks."""
-    encoding = sys.stdout.encoding or "utf-8"
-    for character in set(text):
-        if not character.encode(encoding, errors="ignore"):
-            text = text.replace(character, ASCII.get(character) or _spelled(character))
-    return text
+def bytes_text(count: float) -> str:
+    """Formats bytes in decimal units with three digits, such as 1.23 MB."""
+    for unit in ("B", "kB", "MB", "GB"):
+        if abs(count) < 999.5:
+            return f"{count:.3g} {unit}"
+        count /= 1000
+    return f"{count:.3g} TB"
 
 
-def _spelled(character: str) -> str:
-    name = unicodedata.name(character, "")
-    return name.split()[-1].lower() if name.startswith("GREEK") else "?"
+def time_text(seconds: float) -> str:
+    """Formats a time with three digits: 4.04 ms."""
+    if seconds == 0:
+        return "0 s"
+    unit = next((name for name, size in TIME_UNITS.items() if seconds >= 0.9995 * size), "us")
+    value = seconds / TIME_UNITS[unit]
+    if value < 9.995:
+        return f"{value:.2f} {unit}"
+    if value < 99.95:
+        return f"{value:.1f} {unit}"
+    return f"{value:.0f} {unit}"
 
 
 def wrap(text: str, head: str = "", width: int = WIDTH) -> str:
@@ -160,7 +168,8 @@ def _numbered(block: Block) -> Block:
 def _select(block: Block, columns: list[int]) -> Block:
     """Returns the labels and the given other columns."""
     kept = [*range(block.labels), *columns]
-    header, *rows = ([row[column] for column in kept] for row in [block.header, *block.rows])
+    header = [block.header[column] for column in kept]
+    rows = [[row[column] for column in kept] for row in block.rows]
     return Block("", header, rows, block.labels)
 
 
@@ -172,9 +181,8 @@ def _text_part(block: Block) -> str:
         table.add_row(*map(str, row))
     # The console is wide and plain, so that the text is the same on every terminal and no number is cut.
     output = io.StringIO()
-    rich.console.Console(file=output, width=10_000, height=25, color_system=None, markup=False, emoji=False).print(
-        table
-    )
+    console = rich.console.Console(file=output, width=10_000, height=25, color_system=None, markup=False, emoji=False)
+    console.print(table)
     return "\n".join(line.rstrip() for line in output.getvalue().splitlines())
 
 
@@ -221,19 +229,3 @@ def as_csv(block: Block) -> str:
     output = io.StringIO()
     csv.writer(output, lineterminator="\n").writerows([block.header, *block.rows])
     return output.getvalue().removesuffix("\n")
-
-
-def as_html(block: Block) -> str:
-    """Returns a fragment of a page. The report's style sheet knows its classes."""
-    return fill_template("table.html", block=block)
-
-
-def fill_template(name: str, **values: object) -> str:
-    """Renders one of the files in templates/. Values are escaped for HTML."""
-    import jinja2  # only pages need it
-
-    loader = jinja2.PackageLoader("skewbench.analysis.report")
-    environment = jinja2.Environment(
-        loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True, undefined=jinja2.StrictUndefined
-    )
-    return environment.get_template(name).render(values)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import jinja2
+
 from skewbench.analysis.figures import figure_style, figures
 from skewbench.analysis.report import evaluations, layout, table
-from skewbench.analysis.report.result_table import METRICS, Grid, bytes_text, seconds_text
+from skewbench.analysis.report.layout import bytes_text, time_text
+from skewbench.analysis.report.result_table import METRICS, Grid
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.sweep_cases import SweepResults
 
@@ -19,7 +22,7 @@ def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: P
     """Writes figures/, evaluations.csv and report.html into `folder`. The first of `blocks` opens the page."""
     drawings = figures.draw_figures(grid, folder / "figures")
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
-    page = layout.fill_template(
+    page = fill_template(
         "report.html",
         sweep=sweep,
         heading=[*table.heading(sweep, grid), table.clock_description(grid)],
@@ -54,9 +57,18 @@ def _facts(case: Outcome) -> dict[str, str]:
         facts |= {name: f"{run.accuracy_percent(metric)[-1]:.2f} %" for metric, name in METRICS.items()}
         facts["payload per worker"] = bytes_text(run.payload_per_worker()[-1])
         facts["wire bytes per worker"] = bytes_text(run.rows["wire_bytes"][-1].mean())
-        facts["training time"] = seconds_text(run.seconds()[-1])
-        facts["virtual time"] = seconds_text(run.seconds("virtual")[-1])
+        facts["training time"] = time_text(run.seconds()[-1])
+        facts["virtual time"] = time_text(run.seconds("virtual")[-1])
         for phase in PHASES:
-            facts[f"{phase}, slowest rank"] = seconds_text(run.rows[f"seconds_{phase}"][-1].max())
+            facts[f"{phase}, slowest rank"] = time_text(run.rows[f"seconds_{phase}"][-1].max())
     facts |= run.topology | run.model | run.environment
     return {name: text for name, text in facts.items() if not text.startswith("nan")}  # what was not measured
+
+
+def fill_template(name: str, **values: object) -> str:
+    """Renders one of the files in templates/. Values are escaped for HTML."""
+    loader = jinja2.PackageLoader("skewbench.analysis.report")
+    environment = jinja2.Environment(
+        loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True, undefined=jinja2.StrictUndefined
+    )
+    return environment.get_template(name).render(values)

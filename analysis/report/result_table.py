@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
 from skewbench.analysis.runs.results_file import Run
 
@@ -89,7 +90,7 @@ class Cell:
 
         mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
         if cost in CLOCKS:
-            text = seconds_text(mean)
+            text = time_text(mean)
         elif np.ndim(mean) == 0:
             text = bytes_text(mean)
         else:
@@ -236,17 +237,3 @@ def _natural(text: str) -> tuple:
     """Sorts numbers by their value, and before words."""
     value = number(text)
     return value is None, value or 0.0, text
-
-
-def bytes_text(count: float) -> str:
-    """Formats bytes in decimal units with three digits, such as 1.23 MB."""
-    for unit in ("B", "kB", "MB", "GB"):
-        if abs(count) < 999.5:
-            return f"{count:.3g} {unit}"
-        count /= 1000
-    return f"{count:.3g} TB"
-
-
-def seconds_text(seconds: float) -> str:
-    """Formats the duration of a run."""
-    return f"{seconds:.1f} s" if seconds < 100 else f"{seconds:.0f} s"

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from skewbench.analysis.comm.comm_results import time_text
 from skewbench.analysis.report import methods
-from skewbench.analysis.report.layout import Block
+from skewbench.analysis.report.layout import Block, time_text
 from skewbench.analysis.report.result_table import Grid
 
 KINDS = {"strong": "fixed number of workers", "weak": "fixed workers per rank"}

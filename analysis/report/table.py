@@ -9,14 +9,13 @@ from collections.abc import Callable
 import numpy as np
 
 from skewbench.analysis.report import methods, speed_up
-from skewbench.analysis.report.layout import Block
+from skewbench.analysis.report.layout import Block, bytes_text
 from skewbench.analysis.report.result_table import (
     CLOCKS,
     METRICS,
     Cell,
     Grid,
     Row,
-    bytes_text,
     number,
     sampling_notes,
     tally,
@@ -110,11 +109,16 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     worst = functools.partial(Cell.accuracy_text, metric="worst")
     labels = ["workers"] if "workers" in grid.varied else []
 
+    def merit(row: Row) -> float:
+        return np.nan_to_num(_mean_accuracy(grid, row, strongest))
+
     rows = []
-    for row in sorted(grid.rows, key=lambda row: -np.nan_to_num(_mean_accuracy(grid, row, strongest))):
-        names = [methods.label(grid, row), *(row.options[option] for option in labels)]
-        accuracies = [_cell_text(row, skew, accuracy) for skew in grid.skews]
-        rows.append([*names, *accuracies, *(_cell_text(row, strongest, text) for text in (worst, Cell.payload_text))])
+    for row in sorted(grid.rows, key=merit, reverse=True):
+        texts = [methods.label(grid, row)]
+        texts += [row.options[option] for option in labels]
+        texts += [_cell_text(row, skew, accuracy) for skew in grid.skews]
+        texts += [_cell_text(row, strongest, worst), _cell_text(row, strongest, Cell.payload_text)]
+        rows.append(texts)
 
     header = ["method", *labels, *grid.skews, "worst", "sent"]
     notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
@@ -123,7 +127,10 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
 
 
 def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
-    targets = {skew: sweep.targets.get(skew, DEFAULT_TARGET) if target is None else target for skew in grid.skews}
+    if target is None:
+        targets = {skew: sweep.targets.get(skew, DEFAULT_TARGET) for skew in grid.skews}
+    else:
+        targets = dict.fromkeys(grid.skews, target)
     if len(set(targets.values())) == 1:
         goal = f"{targets[grid.skews[0]]:g} %"
     else:

@@ -13,8 +13,6 @@ if TYPE_CHECKING:
 
 NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", "patience"}
 UNSTATED = {"skew": "iid", "seed": "1"}  # the driver's defaults, which a case string does not tell from stated values
-# The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
-SUBOPTIMALITY = 0.5e-6
 # Ordered worst first. The verdict column shows the worst state in its row.
 STATES = (
     "DIVERGED",
@@ -59,11 +57,11 @@ class Outcome:
     def finished(self) -> bool:
         return self.complete and self.run.evaluations > 0
 
-    def numbers(self, metric: str, last: int = 1) -> float | None:
-        """Returns the mean accuracy in % over up to `last` evaluations, or None without any. NaN propagates."""
+    def accuracy(self, metric: str = "mean") -> float | None:
+        """Returns the accuracy in % at the last evaluation, or None without one. NaN propagates."""
         if self.run is None or self.run.evaluations == 0:
             return None
-        return self.run.at_the_end(self.run.accuracy_percent(metric), last)
+        return float(self.run.accuracy_percent(metric)[-1])
 
     def is_stated_by(self, options: dict) -> bool:
         """Returns whether a sweep's options describe this case, without asking the driver.

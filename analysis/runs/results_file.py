@@ -48,6 +48,8 @@ RECORDED = (float, "workers")  # the same for every dataset in the group `record
 GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
 CLOCK = "virtual_seconds"  # in the group `recorded`
+# The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
+SUBOPTIMALITY = 0.5e-6
 
 
 class UnreadableResult(Error):
@@ -104,6 +106,11 @@ class Run:
     def diverged(self) -> bool:
         return self.verdict == "DIVERGED"
 
+    @property
+    def lowest_loss(self) -> float:
+        """The loss at the optimum of quadratics, or NaN for any other task."""
+        return float(self.model.get("lowest_loss", "nan"))
+
     def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
         """[E, evaluated workers] in %; top-5 for the metric "top5"."""
         return 100 * self.rows["accuracy_top5" if metric == "top5" else "accuracy"]
@@ -142,15 +149,15 @@ class Run:
             return np.full(self.evaluations, np.nan)
         return self.recorded[CLOCK].max(axis=1)
 
-    def steps_to_optimum(self, suboptimality: float) -> float:
-        """Step of the first evaluation at which the averaged model's loss is within `suboptimality` of the optimum.
+    def steps_to_optimum(self) -> float:
+        """Step of the first evaluation at which the averaged model's loss is within SUBOPTIMALITY of the optimum.
 
         It is infinite if there is none, and NaN if the optimum is unknown.
         """
-        excess = self.rows["loss_of_average"] - float(self.model.get("lowest_loss", "nan"))
+        excess = self.rows["loss_of_average"] - self.lowest_loss
         if np.isnan(excess).all():
             return np.nan
-        steps = self.rows["step"][excess <= suboptimality]
+        steps = self.rows["step"][excess <= SUBOPTIMALITY]
         return float(steps[0]) if len(steps) else np.inf
 
     def label_skew(self) -> float | None:

@@ -20,7 +20,7 @@ import numpy as np
 
 from skewbench import Error, paths
 from skewbench.analysis.runs import results_file
-from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, SUBOPTIMALITY, Outcome
+from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.sweeps.case import LAUNCH, stated_skew
 from skewbench.analysis.sweeps.sweep_file import EXAMPLES
@@ -299,7 +299,7 @@ def _kept_evaluations(run: Run) -> np.ndarray:
     steps = run.rows["step"]
     if "lowest_loss" not in run.model:
         return np.full(len(steps), True)
-    return np.isin(steps, [0, run.steps_to_optimum(SUBOPTIMALITY), steps[-1]])
+    return np.isin(steps, [0, run.steps_to_optimum(), steps[-1]])
 
 
 def _recorded(run: Run) -> dict[str, np.ndarray]:

@@ -30,14 +30,14 @@ class SweepResults:
     next: str = ""  # a command to suggest after the report
 
 
-def load_sweep(file: sweep_file.SweepFile | Path | str, runs: Path | None = None) -> SweepResults:
-    """Returns a sweep's own results in `runs`/NAME, and stored runs for the cases without one. Raises Error.
+def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
+    """Returns a sweep's own results in RUNS/NAME, and stored runs for the cases without one. Raises Error.
 
     The driver names the cases. Without it, or without the dataset, only the cases that have a run are returned.
     """
     if not isinstance(file, sweep_file.SweepFile):
         file = sweep_file.load(file)
-    folder = Path(runs or RUNS) / file.name
+    folder = RUNS / file.name
     try:
         expected = file.sweep().cases
     except Error as error:

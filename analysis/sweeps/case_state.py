@@ -46,13 +46,13 @@ class Status(NamedTuple):
     reason: str
 
 
-class Job(NamedTuple):
+class SlurmJob(NamedTuple):
     id: str  # ARRAY_TASK
     state: str  # as squeue prints it
 
 
-def slurm_queue(folder: Path) -> dict[str, Job] | None:
-    """Returns {stem: Job} for the queued and running cases of a results folder, or None if squeue fails."""
+def slurm_queue(folder: Path) -> dict[str, SlurmJob] | None:
+    """Returns {stem: SlurmJob} for the queued and running cases of a results folder, or None if squeue fails."""
     scripts = Path(folder).resolve() / "slurm"
     if not scripts.is_dir():
         return {}
@@ -72,7 +72,7 @@ def slurm_queue(folder: Path) -> dict[str, Job] | None:
         task = job.rpartition("_")[2]
         for number, stem in submitted(Path(script)).get(task, {}).items():
             if str(number) not in failed:
-                queue[stem] = Job(job, state)
+                queue[stem] = SlurmJob(job, state)
     return queue
 
 
@@ -182,7 +182,8 @@ class Folder:
         for name in self.names:
             file = file_names.FILE.fullmatch(name)
             if file:
-                known.append(({"h5": 0, "log": 3}.get(file["kind"], 2), file["stem"]))
+                priority = {"h5": 0, "log": 3}.get(file["kind"], 2)
+                known.append((priority, file["stem"]))
         stems = collections.defaultdict(list)
         for priority, stem in known:
             stems[stem.rpartition("-")[2]].append((priority, stem))

@@ -13,7 +13,7 @@ from pathlib import Path
 from skewbench import Error, paths
 from skewbench.analysis.sweeps import driver, file_names
 from skewbench.analysis.sweeps.case import LAUNCH, Case
-from skewbench.analysis.sweeps.toml_file import read_toml, unknown
+from skewbench.analysis.sweeps.toml_file import as_list, read_toml, unknown
 
 KEYS = {
     "name": str,
@@ -165,7 +165,10 @@ class SweepFile:
         tuned = self.tuned()
         for choice in self.choices:
             key = self.rate_key(choice)
-            yield choice | {"lr": tuned[key]} if key in tuned else choice
+            if key in tuned:
+                yield choice | {"lr": tuned[key]}
+            else:
+                yield choice
 
     def _case(self, options: dict, launch: dict, resolved: driver.Resolved) -> Case:
         self._check_launch(launch, int(resolved.config["workers"]))
@@ -222,7 +225,7 @@ def load(path: Path | str, overrides: Iterable[str] = ()) -> SweepFile:
 
 def combinations(grid: dict) -> list[dict]:
     """Returns every combination of the lists in one [[grid]], each as a table of options."""
-    axes = [value if isinstance(value, list) else [value] for value in grid.values()]
+    axes = [as_list(value) for value in grid.values()]
     return [dict(zip(grid, values)) for values in itertools.product(*axes)]
 
 

@@ -28,3 +28,8 @@ def unknown(what: str, name: str, known: Collection[str]) -> Error:
     """Returns the Error for a misspelt name, with the nearest known one."""
     nearest = "".join(difflib.get_close_matches(name, known, n=1, cutoff=0))
     return Error(f"unknown {what} '{name}'; did you mean '{nearest}'? Known: {', '.join(sorted(known))}")
+
+
+def as_list(value: object) -> list:
+    """Returns a value of a TOML file that may be one item or a list, as a list."""
+    return value if isinstance(value, list) else [value]

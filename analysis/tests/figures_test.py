@@ -55,7 +55,7 @@ def test_a_legend_names_the_methods_and_every_line_is_data(runs):
 def test_names_beside_a_panel_follow_the_lines_and_draw_no_leaders(runs):
     _, (panel,), _ = figure_style.panels(1)
     low, high = figure_style.distinct_looks(2)
-    figure_style.name_lines(panel, [(1, 0.2, "low", low), (1, 0.9, "high", high)])
+    figure_style.name_lines(panel, [figure_style.LineEnd(0.2, "low", low), figure_style.LineEnd(0.9, "high", high)])
     assert [text.get_text() for text in panel.get_legend().texts] == ["high", "low"]
     assert (len(panel.lines), len(panel.texts)) == (0, 0)
 

@@ -7,7 +7,7 @@ import re
 import subprocess
 import sys
 
-from skewbench.analysis.report import layout
+from skewbench.analysis.report import layout, report
 from skewbench.analysis.report.layout import Block
 
 AWKWARD = Block("50 % of α", ["name_1", "iid: a", "iid: b"], [["[b]x|y, <i>", "1.0±0.1", 7]], notes=["*: a & b"])
@@ -70,11 +70,15 @@ def test_csv_holds_the_cells_alone():
 
 
 def test_html_is_escaped_and_marks_failures():
-    assert "&lt;i&gt;" in layout.render(AWKWARD, "html")
-    assert '<td class="failed">diverged' in layout.render(Block("", ["a", "b"], [["x", "diverged"]]), "html")
+    assert "&lt;i&gt;" in report.fill_template("table.html", block=AWKWARD)
+    diverged = Block("", ["a", "b"], [["x", "diverged"]])
+    assert '<td class="failed">diverged' in report.fill_template("table.html", block=diverged)
 
 
 def test_printing_survives_an_ascii_locale():
-    program = r"from skewbench.analysis.report import layout; layout.show('\u03b1 1\u00b12 \u4e2d \udcff')"
+    program = (
+        "from skewbench import __main__; from skewbench.analysis.report import layout; from skewbench.jobs import cli;"
+        r"cli.main = lambda: layout.show('\u03b1 1\u00b12 D\u00b2 \u4e2d \udcff'); __main__.main()"
+    )
     environment = {**os.environ, "LC_ALL": "C", "PYTHONIOENCODING": "ascii"}
-    assert subprocess.check_output([sys.executable, "-c", program], env=environment) == b"alpha 1+-2 ? ?\n"
+    assert subprocess.check_output([sys.executable, "-c", program], env=environment) == b"alpha 1+-2 D2 ? \xff\n"

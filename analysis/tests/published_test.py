@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from skewbench import Error, paths, paths
+from skewbench import Error, paths
 from skewbench.analysis.papers import comparison, metrics, published
 from skewbench.analysis.runs.outcome import same_value
 from skewbench.analysis.sweeps import driver, sweep_file

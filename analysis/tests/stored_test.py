@@ -59,7 +59,7 @@ def test_each_run_is_added_once_to_the_file_of_its_sweep(make_run):
     stored.add("other", make_run(options={"seed": 2}))
     assert (len(stored.runs("s")), len(stored.outcomes("other")), len(stored.outcomes())) == (2, 1, 3)
     shown = sweep_cases.load_runs([stored.FOLDER / "s.csv"], "").cases
-    assert [outcome.numbers("worst") for outcome in shown] == [20, 20]
+    assert [outcome.accuracy("worst") for outcome in shown] == [20, 20]
 
 
 def test_an_installed_suite_reads_its_own_runs_before_the_users(make_run, tmp_path, monkeypatch):
@@ -67,7 +67,7 @@ def test_an_installed_suite_reads_its_own_runs_before_the_users(make_run, tmp_pa
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "own")
     stored.add("s", make_run([[0.1], [0.9]]))
     stored.add("s", make_run([[0.1], [0.9]], {"seed": 2}))
-    assert [outcome.numbers("mean") for outcome in stored.outcomes("s").values()] == [40, 90]
+    assert [outcome.accuracy() for outcome in stored.outcomes("s").values()] == [40, 90]
 
 
 def test_a_run_is_found_by_the_id_of_its_file_and_an_ambiguous_id_is_refused(make_run, monkeypatch):
@@ -126,7 +126,7 @@ def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run,
     assert results_file.read_run(own).case == cases[0].text
     (no_runs / "s" / f"{cases[2].stem}.log").write_text("# 2026-01-01T00:00:00Z exit 1\n")
     sweep = sweep_cases.load_sweep(file)
-    shown = [(outcome.state, outcome.numbers("mean")) for outcome in sweep.cases]
+    shown = [(outcome.state, outcome.accuracy()) for outcome in sweep.cases]
     assert shown == [("OUTDATED", 90), ("PASSED", 40), ("FAILED", None), ("MISSING", None)]
 
 

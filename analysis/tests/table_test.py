@@ -47,7 +47,7 @@ def test_a_cell_says_how_many_seeds_have_finished(runs):
 def test_costs_are_taken_at_the_first_evaluation_that_reaches_the_target(runs):
     runs.write(RISING, payload_per_step=1_000_000, seconds_per_row=10, evaluation_seconds=2)
     cell = runs.cell()
-    for target, expected in ((60, ["10 MB", "8.0 s"]), (60.1, ["20 MB", "16.0 s"]), (90, ["not reached"] * 2)):
+    for target, expected in ((60, ["10 MB", "8.00 s"]), (60.1, ["20 MB", "16.0 s"]), (90, ["not reached"] * 2)):
         assert [cell.cost_text(target, cost) for cost in ("payload", "measured")] == expected
 
 
@@ -61,9 +61,9 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
 def test_time_is_virtual_on_request_or_if_a_case_sets_that_clock(runs):
     runs.write(RISING)  # by the virtual clock, the slower worker takes 2 s for an epoch
     assert re.search(r"training time:\n.*\nd_psgd +16\.0 s", runs.text())
-    assert re.search(r"virtual time:\n.*\nd_psgd +4\.0 s", runs.text(clock="virtual"))
+    assert re.search(r"virtual time:\n.*\nd_psgd +4\.00 s", runs.text(clock="virtual"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
-    assert re.search(r"virtual time:\n.*\nd_psgd +4\.0 s\nscadles +4\.0 s", runs.text())
+    assert re.search(r"virtual time:\n.*\nd_psgd +4\.00 s\nscadles +4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")
 
 
@@ -83,10 +83,10 @@ def test_a_sweep_may_have_a_target_for_each_skew(runs):
     sweep.targets = {"label:100": 60}
     cost = table.all_blocks(sweep, runs.grid())["cost"]
     assert cost.title.endswith("80 % (iid), 60 % (label:100)")
-    assert cost.rows == [["d_psgd", "20 MB", "10 MB", "16.0 s", "8.0 s"]]
+    assert cost.rows == [["d_psgd", "20 MB", "10 MB", "16.0 s", "8.00 s"]]
     cost = table.all_blocks(sweep, runs.grid(), target=60)["cost"]
     assert cost.title.endswith("reaches 60 %")
-    assert cost.rows == [["d_psgd", "10 MB", "10 MB", "8.0 s", "8.0 s"]]
+    assert cost.rows == [["d_psgd", "10 MB", "10 MB", "8.00 s", "8.00 s"]]
 
 
 def test_tuned_learning_rates_do_not_split_rows(runs):
@@ -102,7 +102,7 @@ def test_nan_accuracy_is_shown_and_never_a_number(runs):
     runs.write([[0.1, 0.1], [0.9, NAN]])
     cell = runs.cell()
     assert [cell.accuracy_text(metric) for metric in result_table.METRICS] == ["nan"] * 4
-    assert (cell.cost_text(5, "measured"), cell.cost_text(50, "measured")) == ("0.0 s", "not reached")
+    assert (cell.cost_text(5, "measured"), cell.cost_text(50, "measured")) == ("0 s", "not reached")
 
 
 def test_a_nan_seed_spoils_the_mean(runs):
@@ -167,7 +167,7 @@ def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(runs):
 
 def test_oversubscribed_times_are_marked(runs):
     runs.write(oversubscribed="yes")
-    assert runs.cell().cost_text(80, "measured") == "8.0 s*"
+    assert runs.cell().cost_text(80, "measured") == "8.00 s*"
     assert "unreliable" in runs.text()
 
 
@@ -196,7 +196,8 @@ def test_results_are_shown_without_a_driver(runs, tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "BUILD", tmp_path / "absent")
     path = tmp_path / "s.toml"
     path.write_text('name = "s"\nreason = "r"\n[[grid]]\nskew = ["iid", "label:20"]\n')
-    sweep = sweep_cases.load_sweep(path, tmp_path)
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    sweep = sweep_cases.load_sweep(path)
     assert [case.state for case in sweep.cases] == ["PASSED"]
     assert "is not built" in sweep.notes[0]
 
@@ -247,7 +248,7 @@ def test_tables_name_unevaluated_workers_and_unequal_samples(runs):
 
 
 def test_bytes_have_three_digits():
-    texts = [result_table.bytes_text(count) for count in (0, 999, 1000, 12_345_678, 2.5e9)]
+    texts = [layout.bytes_text(count) for count in (0, 999, 1000, 12_345_678, 2.5e9)]
     assert texts == ["0 B", "999 B", "1 kB", "12.3 MB", "2.5 GB"]
 
 

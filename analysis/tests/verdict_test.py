@@ -7,7 +7,7 @@ import pytest
 from pytest import approx
 
 from skewbench.analysis.papers import comparison, published, scoreboard, tables, verdict
-from skewbench.analysis.papers.scoreboard import Score, Scoreboard
+from skewbench.analysis.papers.scoreboard import CellScore, Scoreboard
 from skewbench.analysis.papers.verdict import Judgement, Sample
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
@@ -135,7 +135,7 @@ def test_of_cells_that_read_the_same_runs_one_that_can_get_a_verdict_counts():
     "same, own, wanted", [("AGREES", "OFF", "OFF"), ("OFF", "UNDECIDED", "OFF"), ("UNDECIDED", "AGREES", "UNDECIDED")]
 )
 def test_the_worse_verdict_of_two_rates_counts(same, own, wanted):
-    assert Score(None, None, {"same": Judgement(same), "own": Judgement(own)}).worst.verdict == wanted
+    assert CellScore(None, None, {"same": Judgement(same), "own": Judgement(own)}).worst.verdict == wanted
 
 
 @pytest.mark.parametrize(
@@ -144,18 +144,18 @@ def test_the_worse_verdict_of_two_rates_counts(same, own, wanted):
 )
 def test_an_undecided_result_names_its_gravest_reason(reason, wanted):
     by_rate = {"same": Judgement("UNDECIDED", reason=reason), "own": Judgement("UNDECIDED", reason=verdict.TOO_WIDE)}
-    assert wanted in scoreboard.explain(Score(None, None, by_rate))
+    assert wanted in scoreboard.explain(CellScore(None, None, by_rate))
 
 
 @pytest.mark.parametrize("same, is_said", [("AGREES", True), ("OFF", False)])
 def test_off_says_if_only_our_own_rates_cause_it(same, is_said):
-    score = Score(None, cell_of("relaysum-figure2", "SGP/12"), {"same": Judgement(same), "own": Judgement("OFF")})
+    score = CellScore(None, cell_of("relaysum-figure2", "SGP/12"), {"same": Judgement(same), "own": Judgement("OFF")})
     assert ("only at learning rates that we tuned" in scoreboard.explain(score)) == is_said
 
 
 def test_off_names_the_failed_runs():
     cell = cell_of("dpa-fashion-mnist", "QG-DSGDm/0.01")
-    score = Score(None, cell, {"same": judge(cell, SEVEN_FAIL, failed=7)})
+    score = CellScore(None, cell, {"same": judge(cell, SEVEN_FAIL, failed=7)})
     assert "is lower at the paper's learning rates, and 7 of 40 runs fail" in scoreboard.explain(score)
 
 

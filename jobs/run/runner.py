@@ -323,7 +323,7 @@ def _without_run(task: Task, state: str, reason: str = "") -> Outcome:
 
 
 def _accuracy(outcome: Outcome) -> str:
-    percent = outcome.numbers("mean") if outcome.finished else math.nan
+    percent = outcome.accuracy() if outcome.finished else math.nan
     return f"{percent:.1f} %" if math.isfinite(percent) else ""
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from skewbench import Error
-from skewbench.analysis.runs.outcome import SUBOPTIMALITY, Outcome
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.case import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
@@ -68,12 +68,12 @@ def score_of(outcome: Outcome) -> Score:
     if outcome.state == "DIVERGED":
         return Score((-math.inf,), "diverged")
     loss = outcome.run.rows["loss_of_average"][-1]
-    steps = outcome.run.steps_to_optimum(SUBOPTIMALITY)
+    steps = outcome.run.steps_to_optimum()
     if math.isfinite(steps):
         return Score((-steps, 0), f"{steps:g} steps")
     if math.isinf(steps):  # it missed the target
         return Score((-steps, -loss), f"{steps:g} steps")
-    accuracy = outcome.numbers("mean")
+    accuracy = outcome.accuracy()
     if not math.isnan(accuracy):
         return Score((accuracy,), f"{accuracy:.2f} %")
     return Score((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")

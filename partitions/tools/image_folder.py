@@ -42,7 +42,7 @@ SYSTEM_NAMES = {
 }
 
 
-class Sample(NamedTuple):
+class LabelledImage(NamedTuple):
     path: str  # relative to the folder
     label: int
     group: int = -1
@@ -58,8 +58,8 @@ class ImageFolder:
         self.root = root
         self.classes: list[str] = []  # names, in the order of their labels
         self.groups: list[str] = []
-        self.train: list[Sample] = []
-        self.test: list[Sample] = []
+        self.train: list[LabelledImage] = []
+        self.test: list[LabelledImage] = []
         self.left_out = collections.defaultdict(list)  # {reason: paths}
         # The pickled version has the same names without .npz, and gets a message of its own.
         telltales = (TRAIN_ARCHIVES[0], TEST_ARCHIVE)
@@ -107,7 +107,7 @@ class ImageFolder:
                 raise Error(f"{self.root} has no {name}: ImageNet-32 must be in npz format, not pickled")
             labels = archive_labels(self.root / path, side)
             samples = self.test if name == TEST_ARCHIVE else self.train
-            samples += [Sample(path, label, index=index) for index, label in enumerate(labels)]
+            samples += [LabelledImage(path, label, index=index) for index, label in enumerate(labels)]
 
     def _add_images(self) -> None:
         top = self._by_folder(sorted(self._walk("", [self.root.resolve()])), depth=0)
@@ -134,13 +134,13 @@ class ImageFolder:
         for path, name in self._test_classes(test, top[test]).items():
             if name not in labels:
                 raise Error(f"{self.root / path} is of class {name!r}, which has no training images")
-            self.test.append(Sample(path, labels[name]))
+            self.test.append(LabelledImage(path, labels[name]))
         if not self.test:
             raise self._error(
                 f"{self.root} has no images for testing: {self.root / test} needs the same class folders as {train}"
             )
 
-    def _label(self, by_class: dict[str, list[str]], folder: Path, depth: int) -> list[list[Sample]]:
+    def _label(self, by_class: dict[str, list[str]], folder: Path, depth: int) -> list[list[LabelledImage]]:
         """Sets `classes` and `groups`, and returns the samples of each class. Group folders are at `depth`."""
         if not by_class:
             raise self._error(f"{folder} has no class folders with images")
@@ -151,7 +151,7 @@ class ImageFolder:
         numbers = {name: number for number, name in enumerate(self.groups)}
         samples = []
         for label, paths in enumerate(by_class.values()):
-            samples.append([Sample(path, label, numbers.get(group_names.get(path), -1)) for path in paths])
+            samples.append([LabelledImage(path, label, numbers.get(group_names.get(path), -1)) for path in paths])
         return samples
 
     def _walk(self, prefix: str, ancestors: list[Path]) -> list[str]:

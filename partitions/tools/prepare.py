@@ -22,7 +22,7 @@ import numpy as np
 from rich.progress import MofNCompleteColumn, Progress
 
 from skewbench import Error
-from skewbench.partitions.tools.image_folder import ImageFolder, Sample
+from skewbench.partitions.tools.image_folder import ImageFolder, LabelledImage
 from skewbench.partitions.tools.image_pixels import archive_images, fit, read_image
 from skewbench.partitions.tools.partial_file import PartialFile, Slot, digest, resume, write_at
 
@@ -92,7 +92,7 @@ def _source_keys(folder: ImageFolder, conversion: Conversion) -> list[int]:
     return keys
 
 
-def _fill(partial: PartialFile, samples: list[Sample], keys: list[int], conversion: Conversion) -> int:
+def _fill(partial: PartialFile, samples: list[LabelledImage], keys: list[int], conversion: Conversion) -> int:
     """Converts the missing images and shows the progress. Returns the number of unreadable ones."""
     missing = np.flatnonzero(partial.keys != np.array(keys, np.uint64)).tolist()
     present = len(samples) - len(missing)
@@ -128,7 +128,9 @@ def _fill(partial: PartialFile, samples: list[Sample], keys: list[int], conversi
     return unreadable
 
 
-def _convert_files(descriptor: int, conversion: Conversion, work: list[tuple[Sample, Slot]]) -> Iterator[Converted]:
+def _convert_files(
+    descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
+) -> Iterator[Converted]:
     """Converts in order. It uses processes, because small images spend much of their time in the interpreter."""
     count = max(1, min(conversion.threads, len(work)))
     try:
@@ -143,7 +145,7 @@ def _convert_files(descriptor: int, conversion: Conversion, work: list[tuple[Sam
         pool.shutdown(cancel_futures=True)
 
 
-def _convert_file(descriptor: int, conversion: Conversion, item: tuple[Sample, Slot]) -> Converted:
+def _convert_file(descriptor: int, conversion: Conversion, item: tuple[LabelledImage, Slot]) -> Converted:
     """Writes one image, or grey if it cannot be read."""
     sample, slot = item
     try:
@@ -155,7 +157,9 @@ def _convert_file(descriptor: int, conversion: Conversion, item: tuple[Sample, S
     return Converted("", changes)
 
 
-def _convert_archives(descriptor: int, conversion: Conversion, work: list[tuple[Sample, Slot]]) -> Iterator[Converted]:
+def _convert_archives(
+    descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
+) -> Iterator[Converted]:
     """Converts in order, with one archive in memory at a time."""
     loaded = None
     for sample, slot in work:

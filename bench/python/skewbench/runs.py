@@ -19,12 +19,12 @@ import pandas
 from skewbench import Error
 from skewbench.analysis.report import evaluations
 from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.sweeps import case_state
 from skewbench.paths import IN_CLONE, ROOT
 
 if TYPE_CHECKING:
     from skewbench.torch_task import TorchTask
 
-_STOPPED = 42  # the driver's exit code after SIGUSR1
 _PR_SET_PDEATHSIG = 1
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
 _FIRST_COLUMNS = ["epoch", "step", "accuracy", "loss", "train_loss"]  # pandas shows only the outer columns
@@ -200,7 +200,7 @@ def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
         for message in messages:
             warnings.warn(message, stacklevel=3)
         return
-    if exit_code == _STOPPED:
+    if exit_code == case_state.CHECKPOINT:
         raise Error("the run was asked to stop; with out=, the same call resumes it from its checkpoint")
     if not was_printed:  # it may hold a traceback
         sys.stderr.writelines(f"{line}\n" for line in log if not line.startswith((*_MESSAGE_PREFIXES, "epoch ")))

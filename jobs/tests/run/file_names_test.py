@@ -48,7 +48,7 @@ def test_an_unfinished_case_keeps_its_name(tmp_path, suffix):
 
 
 def test_a_queued_case_keeps_its_name(tmp_path, monkeypatch):
-    monkeypatch.setattr(case_state, "slurm_queue", lambda _: {stem("iid"): case_state.Job("7_1", "PENDING")})
+    monkeypatch.setattr(case_state, "slurm_queue", lambda _: {stem("iid"): case_state.SlurmJob("7_1", "PENDING")})
     assert case_state.Folder(tmp_path).find(Case(CASE, {})) == stem("iid")
 
 
