@@ -14,8 +14,9 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.jobs.gpu import gpu_run
+from skewbench.jobs.dev import gtest_programs
 from skewbench.jobs.run import launch
+from skewbench.jobs.run.launch import output
 from skewbench.jobs.setup import layout
 from skewbench.paths import BUILD, ROOT
 
@@ -52,14 +53,6 @@ root=$(CDPATH= cd -P -- "${{self%/*}}/{up}" && pwd) || exit
 """
 
 
-def output(*command: str | Path, check: bool = True, **options) -> str:
-    """Returns what a command prints in the C locale. With `check`, raises Error if it fails."""
-    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, env={**os.environ, "LC_ALL": "C"}, **options)
-    if check and done.returncode:
-        raise Error(f"{command[0]} ended with exit code {done.returncode}")
-    return done.stdout
-
-
 def libraries_of(files: list) -> dict[str, Path]:
     """Returns {name: path} of all libraries that `files` load. Raises Error if one is missing."""
     listing = output("ldd", *files)
@@ -78,7 +71,7 @@ def ask_dpkg(*words: str) -> str:
     """Returns what dpkg-query knows, which is nothing on other distributions."""
     if not shutil.which("dpkg-query"):
         return ""
-    return output("dpkg-query", *words, check=False, stderr=subprocess.DEVNULL)
+    return subprocess.run(["dpkg-query", *words], capture_output=True, text=True).stdout
 
 
 def packages_of(files: list[Path]) -> dict[Path, str]:
@@ -246,7 +239,7 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
     layout.write_revision(bundle.root / "libexec/bin")
-    gpu_run.write_test_list(bundle.root)
+    gtest_programs.write_gpu_list(bundle.root)
     unknown = bundle.add_licences(toolkit)
     if unknown:
         print(f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass it on")
@@ -259,6 +252,7 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
 def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
     """Pack PROGRAMS of the build folder for a machine without packages."""
     launch.catch_signals()
+    os.environ["LC_ALL"] = "C"  # we parse what the tools print
     tar = "tar -c --sort=name --owner=0 --group=0 --mode=a+rX -f archive".split()
     if out.suffix == ".xz":
         tar += ["-I", XZ]

@@ -4,40 +4,20 @@ from __future__ import annotations
 
 import functools
 import re
-import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import click
 
-from skewbench import Error, paths
+from skewbench import paths
 from skewbench.analysis.comm import comm_results, compare_comm
 from skewbench.analysis.report import layout
-from skewbench.jobs.measure import comm, gpu, train
+from skewbench.jobs.commands.shared import POSITIVE, ProgramCommand
+from skewbench.jobs.measure import comm, compute
 from skewbench.jobs.measure.target import Target
 
-COUNT = click.IntRange(min=1)
 TRAIN_PARTS = ("networks", "training", "memory", "start-up")
-HELP_OF = {"comm": "comm_bench", "kernels": "bench_kernels"}
-program_options = click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="")
-
-
-class ProgramCommand(click.Command):
-    """Passes unknown options to the benchmark's program, and adds them to the help."""
-
-    ignore_unknown_options = True
-
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        try:
-            program = paths.program(HELP_OF[self.name]) if self.name in HELP_OF else paths.ROOT / "jobs/gpu/gpu_day"
-        except Error as error:
-            formatter.write(f"\nThe other options are the program's, but {error}.\n")
-            return
-        text = subprocess.run([program, "--help"], stdout=subprocess.PIPE, text=True).stdout
-        options = text.partition("\n\n")[2].removeprefix("Options:\n")
-        options = re.sub(r"(?m)^  (-h,--help|--version|--ranks) .*\n", "", options)
-        formatter.write(f"\nOptions of {program.name}:\n{options.rstrip()}\n")
 
 
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:
@@ -61,12 +41,11 @@ def command() -> None:
     """
 
 
-@command.command("comm", cls=ProgramCommand)
+@command.command("comm", cls=ProgramCommand, program="comm_bench")
 @click.option("--quick", is_flag=True, help="Only a few rows, in a few seconds.")
 @click.option("--ranks", metavar="N[,N...]", help="MPI processes. [one per core or GPU, at least 2]")
-@click.option("--nodes", type=COUNT, metavar="N", help="With --cluster. [from the cluster file]")
+@click.option("--nodes", type=POSITIVE, metavar="N", help="With --cluster. [from the cluster file]")
 @click.option("--draw", type=Path, metavar="FILE.h5", help="Only draw the figures of an earlier result.")
-@program_options
 @benchmark
 def bench_comm(
     target: Target, quick: bool, ranks: str | None, nodes: int | None, draw: Path | None, options: tuple[str, ...]
@@ -91,8 +70,7 @@ def bench_comm(
     return comm.run(target, list(options), rank_counts, nodes, quick)
 
 
-@command.command("kernels", cls=ProgramCommand)
-@program_options
+@command.command("kernels", cls=ProgramCommand, program="bench_kernels")
 @benchmark
 def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
     """Time each kernel on the shapes of real networks.
@@ -102,12 +80,12 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
 
     The kernels run on the host, unless --place says otherwise.
     """
-    return train.kernels(target, list(options))
+    return compute.kernels(target, list(options))
 
 
 @command.command("train")
 @click.option("--only", type=click.Choice(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
-@click.option("--ranks", type=COUNT, default=2, metavar="N", help="MPI processes. [2]")
+@click.option("--ranks", type=POSITIVE, default=2, metavar="N", help="MPI processes. [2]")
 @click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the usual one.")
 @benchmark
 def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | None) -> int:
@@ -115,14 +93,14 @@ def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | N
 
     A Slurm job leaves out the start-up.
     """
-    return train.training(target, list(only or TRAIN_PARTS), ranks, data)
+    return compute.training(target, list(only or TRAIN_PARTS), ranks, data)
 
 
 @command.command("pytorch")
 @click.argument("models", nargs=-1, metavar="[MODEL]...")
 @click.option("--device", type=click.Choice(["host", "cuda"]), help="[cuda if there is a GPU]")
-@click.option("--batch", type=COUNT, default=32, metavar="N", help="Samples per step. [32]")
-@click.option("--repetitions", type=COUNT, default=15, metavar="N", help="Measurements per median. [15]")
+@click.option("--batch", type=POSITIVE, default=32, metavar="N", help="Samples per step. [32]")
+@click.option("--repetitions", type=POSITIVE, default=15, metavar="N", help="Measurements per median. [15]")
 @benchmark
 def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, batch: int, repetitions: int) -> int:
     """Time training steps by turns with PyTorch.
@@ -132,18 +110,17 @@ def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, b
 
     It uses the PyTorch of tasks: that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
     """
-    return train.beside_pytorch(target, list(models), device, batch, repetitions)
+    return compute.beside_pytorch(target, list(models), device, batch, repetitions)
 
 
-@command.command("gpu", cls=ProgramCommand)
-@program_options
+@command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")
 @benchmark
 def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
     """Time kernels and steps on a GPU, beside cuDNN and PyTorch.
 
     Starts gpu_day with --full --minutes 120 --phases kernels,steps,pytorch,ncu, and writes to results/bench/gpu/.
     """
-    return gpu.run(target, list(options))
+    return compute.gpu_day(target, list(options))
 
 
 @command.command("compare")

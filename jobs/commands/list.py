@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from dataclasses import dataclass, field
 
 import click
@@ -13,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from skewbench import paths
+from skewbench.jobs.run import launch
 
 
 @dataclass
@@ -52,9 +52,9 @@ class Entry:
 
 def read_entries() -> list[Entry]:
     """Asks the driver for all names."""
-    listing = subprocess.run([paths.program("train"), "--list"], stdout=subprocess.PIPE, text=True, check=True)
+    listing = launch.output(paths.program("train"), "--list")
     entries = []
-    for line in listing.stdout.splitlines():
+    for line in listing.splitlines():
         key, name, description = line.split("\t")
         if key == "parameter":  # OWNER:NAME, below its owner
             entries[-1].parameters[name.partition(":")[2]] = description

@@ -1,14 +1,19 @@
-"""`skewbench paper`: published tables and claims. The commands import on use, because SciPy is slow to load."""
+"""`skewbench paper`: published tables and claims."""
 
 from __future__ import annotations
 
+import math
 import sys
 from pathlib import Path
 
 import click
 
+from skewbench.analysis.papers import claims, claims_report, comparison, published, tables
+from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
-from skewbench.jobs.commands import paper_runs, run_options
+from skewbench.jobs.commands import shared
+from skewbench.jobs.run import launch, papers, queue
+from skewbench.jobs.run.runner import Runner, Settings
 
 format_option = click.option(
     "--format", type=click.Choice(layout.FORMATS), default="text", show_default=True, help="How to print tables."
@@ -20,16 +25,83 @@ def command() -> None:
     """Reproduce published tables and test the papers' claims."""
 
 
-command.add_command(paper_runs.run)
-command.add_command(paper_runs.queue)
+@command.command()
+@click.argument("name")
+@click.option("--smoke", is_flag=True, help="Run the table's small twin, which a laptop can.")
+@click.option("--tune", is_flag=True, help="Also search our own learning rates where the paper publishes one.")
+@shared.jobs
+@shared.ranks
+@shared.only
+@shared.overrides
+@shared.store
+@click.option("--cluster", metavar="FILE", help="Submit the cases to Slurm; see jobs/clusters/.")
+@shared.dry_run
+def run(
+    name: str,
+    smoke: bool,
+    tune: bool,
+    jobs: int,
+    ranks: int | None,
+    only: str,
+    overrides: list[str],
+    store: bool,
+    cluster: str | None,
+    dry_run: bool,
+) -> None:
+    """Run the cases of a published table.
+
+    Ctrl-C saves checkpoints, and the same command resumes. `skewbench paper list` estimates the cost.
+    """
+    if cluster and store:
+        raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
+    parts = papers.table_parts(name, smoke, tune, only, overrides, needs_gpu_here=not (cluster or dry_run))
+    if cluster:
+        papers.submit_table(parts, cluster, dry_run)
+        return
+    runner = Runner(Settings(jobs, ranks, store=store))
+    papers.run_table(runner, parts, dry_run)
+    if not (dry_run or runner.is_stopped):
+        click.echo(f"For the comparison: skewbench paper show {name}")
+    sys.exit(runner.finish())
+
+
+@command.command("queue")
+@click.option("--items", default="", metavar="N,N", help="Run only these items. [all]")
+@shared.jobs_on_all_cores
+@click.option(
+    "--hours",
+    type=click.FloatRange(min=0, min_open=True),
+    default=math.inf,
+    metavar="H",
+    help="Save checkpoints and stop after this time. [no limit]",
+)
+@click.option(
+    "--priority", type=click.Choice(["idle", "normal"]), default="idle", help="Whether other programs go first. [idle]"
+)
+@shared.overrides
+@click.option("--file", type=click.Path(path_type=Path), help="Another queue. [jobs/papers/queue.toml]")
+@click.option("--dry-run", is_flag=True, help="Show what is done and missing, and run nothing.")
+def run_queue(
+    items: str, jobs: int | None, hours: float, priority: str, overrides: list[str], file: Path | None, dry_run: bool
+) -> None:
+    """Run and store the missing runs, most valuable first.
+
+    It works on a copy of the driver, so you can build meanwhile. Runs save a checkpoint every 2 minutes, and the same
+    command resumes.
+    """
+    chosen = queue.load(file or queue.PATH, items.replace(",", " ").split(), overrides)
+    runner = Runner(Settings(jobs or launch.cores(), hours=hours, idle=priority == "idle", store=True))
+    if not dry_run:
+        queue.run(runner, chosen)
+    if not runner.signal:
+        layout.show(queue.overview(chosen))
+    sys.exit(runner.finish())
 
 
 @command.command("list")
 @format_option
 def list_tables(format: str) -> None:
     """List the published tables, and what each costs to run."""
-    from skewbench.analysis.papers import tables
-
     layout.show(tables.list_block(), format=format)
 
 
@@ -42,8 +114,6 @@ def show(name: str, cell: str | None, format: str) -> None:
 
     Ours come from the stored runs and from your own runs of the table.
     """
-    from skewbench.analysis.papers import comparison, published, tables
-
     table = published.load_table(name)
     results = comparison.compare(table, comparison.runs_of(table))
     if cell:
@@ -57,9 +127,6 @@ def show(name: str, cell: str | None, format: str) -> None:
 @format_option
 def scoreboard(brief: bool, format: str) -> None:
     """Count the published numbers that our stored runs confirm."""
-    from skewbench.analysis.papers import comparison
-    from skewbench.analysis.papers.scoreboard import Scoreboard
-
     board = Scoreboard(comparison.stored_runs())
     if brief:
         layout.show(board.brief(), format=format)
@@ -70,9 +137,9 @@ def scoreboard(brief: bool, format: str) -> None:
 @command.command("claims")
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option("--run", is_flag=True, help="First run the cases that are missing.")
-@run_options.jobs_on_all_cores
-@run_options.overrides
-@run_options.store
+@shared.jobs_on_all_cores
+@shared.overrides
+@shared.store
 @click.option("--figure", type=click.Path(dir_okay=False, path_type=Path), help="Also draw an SVG, PDF or PNG file.")
 @format_option
 def judge_claims(
@@ -89,11 +156,13 @@ def judge_claims(
     NAME is a file of jobs/claims, without .toml. The verdicts come from the
     stored runs and your own, and need no dataset.
     """
-    from skewbench.analysis.papers import claims, claims_report
-
-    code = paper_runs.run_claims(claims.files(names), jobs, overrides, store) if run else 0
+    runner = Runner(Settings(jobs or launch.cores(), store=store))
+    if run:
+        papers.run_claims(runner, claims.files(names), overrides)
+    if runner.signal:
+        sys.exit(runner.finish())
     judged = [claims.load(path) for path in claims.files(names)]
     layout.show(*claims_report.report(judged, format), format=format)
     if figure:
         claims_report.draw(judged, figure)
-    sys.exit(code)
+    sys.exit(runner.finish())

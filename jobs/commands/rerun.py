@@ -3,35 +3,72 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 
 import click
 
+from skewbench import Error
 from skewbench.analysis.report import layout
 from skewbench.analysis.runs import stored
-from skewbench.jobs.commands import run_options
-from skewbench.jobs.run import rerun
+from skewbench.analysis.runs.results_file import Run
+from skewbench.analysis.runs.stored import StoredRun
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.commands import shared
+from skewbench.jobs.run import launch
 from skewbench.jobs.run.progress import duration, say
-from skewbench.jobs.run.runner import Runner, Settings
+from skewbench.jobs.run.runner import Runner, Settings, Task
+
+RESULTS = ("step", "accuracy_mean", "accuracy_worst", "loss_of_average", "payload_bytes")
+ORIGIN = ("digest", "revision", "instruction_set", "compiler", "onednn")
+
+
+def find(prefix: str) -> StoredRun:
+    """Returns the stored run whose ID begins like this. Raises Error unless there is exactly one."""
+    ids = sorted({run.id for run in stored.runs() if run.id.startswith(prefix.lower())})
+    if len(ids) > 1:
+        raise Error(f"{len(ids)} IDs begin with '{prefix}', such as {ids[0]} and {ids[1]}; give more digits")
+    return stored.find(ids[0] if ids else prefix).run
+
+
+def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
+    """Returns the new run, or None if it failed or was stopped. Its files last as long as this process."""
+    content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
+    (case,) = SweepFile(content, overrides=overrides).sweep().cases
+    case.label = original.id
+    outcomes = runner.run([Task(case, Path(launch.process_folder()))])
+    return outcomes[0].run if outcomes and outcomes[0].finished else None
+
+
+def comparison(original: StoredRun, again: Run) -> layout.Block:
+    """Returns the last evaluation and the origin of both runs."""
+    before, now = original.row, stored.row_of(again)
+    rows = []
+    for column in RESULTS:
+        values = [before[column].split()[-1], now[column].split()[-1]]
+        if values != ["nan", "nan"]:
+            rows.append([f"last {column}", *values])
+    rows += [[column, before[column][:16], now[column][:16]] for column in ORIGIN]
+    return layout.Block("", ["", "stored", "now"], rows, 1)
 
 
 @click.command()
 @click.argument("run_id", metavar="ID")
-@run_options.ranks
-@run_options.overrides
+@shared.ranks
+@shared.overrides
 def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     """Train a stored run again, and compare the two.
 
     ID is the run's 8 hex digits, or enough of the first ones. `skewbench paper show NAME --cell ROW/COLUMN` lists
     them. The exit code is 1 if any bit differs.
     """
-    original = rerun.find(run_id)
+    original = find(run_id)
     say(original.case)
     say(f"It took about {duration(max(1, original.core_seconds))} on one core.")
     runner = Runner(Settings(ranks=ranks))
-    again = rerun.train_again(runner, original, overrides)
+    again = train_again(runner, original, overrides)
     if again is None:
         sys.exit(runner.finish() or 1)
-    layout.show(rerun.comparison(original, again))
+    layout.show(comparison(original, again))
     differences = stored.differences(original, again)
     if not differences:
         say("SAME BITS in every evaluation of every worker")

@@ -10,7 +10,7 @@ import click
 
 from skewbench import Error
 from skewbench.analysis.sweeps import sweep_file
-from skewbench.jobs.commands import run_options
+from skewbench.jobs.commands import shared
 from skewbench.jobs.run import slurm, sweeps
 from skewbench.jobs.run.progress import say
 from skewbench.jobs.run.runner import Runner, Settings
@@ -30,10 +30,10 @@ def command() -> None:
 
 @command.command()
 @click.argument("file")
-@run_options.jobs
-@run_options.ranks
-@run_options.only
-@run_options.overrides
+@shared.jobs
+@shared.ranks
+@shared.only
+@shared.overrides
 @click.option(
     "--timeout",
     type=click.FloatRange(min=0, min_open=True),
@@ -43,11 +43,11 @@ def command() -> None:
 @click.option(
     "--again",
     metavar="all|REGEX",
-    callback=run_options.check_pattern,
+    callback=shared.check_pattern,
     help="Replace the outdated results of these cases.",
 )
-@run_options.store
-@run_options.dry_run
+@shared.store
+@shared.dry_run
 def run(
     file: str,
     jobs: int,
@@ -74,8 +74,8 @@ def run(
 
 @command.command()
 @click.argument("file")
-@run_options.only
-@run_options.overrides
+@shared.only
+@shared.overrides
 def status(file: str, only: str, overrides: list[str]) -> None:
     """Count the cases by state, and say why some have failed."""
     sweeps.status(sweeps.load(file, only, overrides))
@@ -83,12 +83,12 @@ def status(file: str, only: str, overrides: list[str]) -> None:
 
 @command.command()
 @click.argument("file")
-@run_options.jobs
-@run_options.ranks
+@shared.jobs
+@shared.ranks
 @click.option(
-    "--only", default="", metavar="REGEX", callback=run_options.check_pattern, help="Take the rates whose key matches."
+    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take the rates whose key matches."
 )
-@run_options.overrides
+@shared.overrides
 def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str]) -> None:
     """Search the learning rates of a sweep with a [tune] table.
 
@@ -108,8 +108,8 @@ def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str
 @command.command()
 @click.argument("file")
 @click.option("--cluster", required=True, metavar="FILE", help="The cluster's settings; see jobs/clusters/.")
-@run_options.only
-@run_options.overrides
+@shared.only
+@shared.overrides
 @click.option("--dry-run", is_flag=True, help="Print the job scripts and the launch lines, and submit nothing.")
 def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bool) -> None:
     """Submit the cases that have no result yet to Slurm.

@@ -1,33 +1,111 @@
-"""`skewbench train`: one case."""
+"""`skewbench train`: starts the driver (bench/train/train_main.cc) under MPI, and sees that no rank outlives it."""
 
 from __future__ import annotations
 
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
+from dataclasses import dataclass
 
 import click
 
 from skewbench import Error, paths
-from skewbench.jobs.run import train
+from skewbench.jobs.commands.shared import POSITIVE, ProgramCommand
+from skewbench.jobs.run import launch
 
+DEFAULT_FOLDER = paths.WORK / "results/runs/train"
 # The driver answers these by itself, without MPI.
 QUERIES = {"--help-all", "--version", "--list", "--show-case", "--show-config", "--show-configs"}
 
 
-class TrainCommand(click.Command):
-    """Adds the driver's options to the help."""
+@dataclass
+class Launch:
+    """The command line that starts a case's ranks."""
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+    command: list[str]
+    on_device: bool
+
+
+def driver() -> str:
+    """Returns the driver's path. It is relative where that is shorter, because results store their command line."""
+    path = paths.program("train")
+    if path.is_relative_to(os.getcwd()):
+        return os.path.join(".", os.path.relpath(path))  # a launcher looks for a bare name in PATH
+    return str(path)
+
+
+def plan(options: list[str], ranks: int | None) -> Launch:
+    """Has the driver check its options, and chooses the launch line. Exits with the driver's code if it refuses."""
+    program = driver()
+    check = subprocess.run([program, *options, "--show-case"], stdout=subprocess.PIPE, text=True)
+    if check.returncode != 0:
+        sys.exit(check.returncode)
+    case = check.stdout.strip()
+    if not case:  # only rank 0 prints
+        raise Error(f"`skewbench train` starts its own ranks, so start it once, or give {program} to srun or mpirun")
+
+    threads = int(launch.option_value(options, "--threads") or 1)
+    on_device = "device=cuda" in case.split("/")
+    if ranks is None:
+        workers = int(re.search(r"/n(\d+)/", case)[1])
+        ranks = min(launch.default_ranks(on_device, threads), workers)
+    fills_machine = ranks * threads >= launch.cores()
+    command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
+    return Launch(command, on_device)
+
+
+class Training:
+    """One run of the driver. From its creation on, SIGUSR1 asks for a checkpoint and a stop."""
+
+    def __init__(self) -> None:
+        self.process: subprocess.Popen | None = None
+        self.stop_requested = False
+        launch.catch_signals()
+        signal.signal(signal.SIGUSR1, self._request_stop)
+
+    def run(self, planned: Launch) -> int:
+        """Trains, and returns the exit code as a shell would: 0, 1 after an error, or 42 after SIGUSR1."""
+        self.process = subprocess.Popen(
+            planned.command,
+            env=launch.environment(planned.on_device),
+            stdin=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            text=True,
+            errors="replace",
+            start_new_session=True,
+        )
         try:
-            driver_help = subprocess.run([train.driver(), "--help"], stdout=subprocess.PIPE, text=True).stdout
-        except Error as error:
-            formatter.write(f"\nThe other options are the driver's, but {error}.\n")
-            return
-        _title, _, options = driver_help.partition("\n\n")
-        formatter.write(f"\n{options}")
+            signal.signal(signal.SIGTSTP, lambda *_: launch.suspend(self.process))
+            if self.stop_requested:
+                launch.request_checkpoint(self.process)
+            self._forward_errors()
+            code = self.process.wait()
+        finally:
+            launch.catch_signals(signal.SIG_IGN)
+            launch.end(self.process)
+            self._forward_errors()  # ranks report where they stopped
+        if code >= 0:
+            return code
+        print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
+        return 128 - code
+
+    def _request_stop(self, *_: object) -> None:
+        self.stop_requested = True
+        if self.process is not None:
+            launch.request_checkpoint(self.process)
+
+    def _forward_errors(self) -> None:
+        """Copies the run's stderr, without the launcher's report on the exit code after an error or a stop."""
+        hide_launcher = False
+        for line in launch.watch(self.process, self.process.stderr):
+            from_driver = line.startswith("train: ")
+            if from_driver or (self.stop_requested and line.startswith("-----")):
+                hide_launcher = True
+            if from_driver or not hide_launcher:
+                print(line, end="", file=sys.stderr, flush=True)
 
 
 def _with_found_example(word: str) -> str:
@@ -39,15 +117,14 @@ def _with_found_example(word: str) -> str:
     return f"{option}{paths.find(file)}{arguments}"
 
 
-@click.command(cls=TrainCommand, context_settings={"ignore_unknown_options": True})
+@click.command(cls=ProgramCommand, program="train")
 @click.option(
     "--ranks",
-    type=click.IntRange(min=1),
+    type=POSITIVE,
     metavar="N",
     help="MPI processes. Results do not depend on it. [one per core or GPU, at most one per worker]",
 )
 @click.option("--dry-run", is_flag=True, help="Check the options and print the launch line.")
-@click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="")
 def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
     """Train one case and write its result file.
 
@@ -59,18 +136,18 @@ def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
     """
     options = [_with_found_example(word) for word in options]
     if QUERIES.intersection(options):
-        os.execv(train.driver(), [train.driver(), *options])
+        os.execv(driver(), [driver(), *options])
 
-    folder = os.path.relpath(train.DEFAULT_FOLDER)
-    uses_default_folder = train.option_value(options, "--out") is None
+    folder = os.path.relpath(DEFAULT_FOLDER)
+    uses_default_folder = not launch.option_value(options, "--out")
     if uses_default_folder:
         options = ["--out", f"{folder}/", *options]
     if dry_run:
-        click.echo(shlex.join(train.plan(options, ranks).command))
+        click.echo(shlex.join(plan(options, ranks).command))
         return
 
-    training = train.Training()
-    planned = train.plan(options, ranks)
+    training = Training()
+    planned = plan(options, ranks)
     if uses_default_folder:
         os.makedirs(folder, exist_ok=True)
     code = training.run(planned)

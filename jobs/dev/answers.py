@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import json
 import re
-import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -72,11 +71,7 @@ class Answer:
 
 def run_driver(*arguments: str) -> str:
     """Returns the driver's output. Raises Error with its message if it fails."""
-    command = [program("train"), *arguments]
-    done = subprocess.run(command, env=launch.environment(), capture_output=True, text=True, timeout=200)
-    if done.returncode != 0:
-        raise Error(f"train {' '.join(arguments)}: {done.stderr.strip() or done.stdout.strip()}")
-    return done.stdout
+    return launch.output(program("train"), *arguments, env=launch.environment(), timeout=200)
 
 
 @functools.cache

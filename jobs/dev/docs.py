@@ -17,7 +17,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.jobs.dev import repository
+from skewbench.jobs import repository
 from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
 
@@ -73,11 +73,11 @@ def update_page(page: Path, view: Path, check: bool) -> list[str]:
     text = page.read_text(encoding="utf-8")
     problems = []
 
-    def report(offset, message):
+    def report(offset: int, message: object) -> None:
         line = text.count("\n", 0, offset) + 1
         problems.append(f"{name}:{line}: {message}")
 
-    def regenerate(block):
+    def regenerate(block: re.Match) -> str:
         try:
             generated = generate_block(block["command"], view)
         except Error as error:

@@ -6,6 +6,8 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
+from skewbench.paths import ROOT
+
 FOLDERS = ("kernels", "comm", "partitions", "bench")
 THREAD_ORDERS = ("forward", "reversed", "random:1")  # within a block, for CUDA kernels that run on the CPU
 
@@ -79,3 +81,17 @@ def find(root: Path) -> list[Program]:
             name = str(path.relative_to(root).with_suffix(""))
             programs.append(Program(name, path.read_text(encoding="utf-8")))
     return sorted(programs, key=lambda program: program.name)
+
+
+def write_gpu_list(build: Path) -> None:
+    """Writes BUILD/gpu/tests.txt for gpu_day: one run per line, with the rank count of an MPI test."""
+    lines = []
+    for program in reversed(find(ROOT)):  # kernels first
+        if not program.runs_cuda or program.tests_emulator:
+            continue
+        if program.ranks():
+            lines += [f"{program.name} {ranks}\n" for ranks in program.ranks()]
+        else:
+            lines.append(f"{program.name}\n")
+    (build / "gpu").mkdir(exist_ok=True)
+    (build / "gpu/tests.txt").write_text("".join(lines))

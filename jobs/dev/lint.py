@@ -12,7 +12,8 @@ from pathlib import Path, PurePath
 
 import click
 
-from skewbench.jobs.dev import layers, repository
+from skewbench.jobs import repository
+from skewbench.jobs.dev import layers
 from skewbench.paths import ROOT
 
 TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis")

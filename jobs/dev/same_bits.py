@@ -6,8 +6,6 @@ Runs ten cases with two drivers. Every dataset of their results must have the sa
 from __future__ import annotations
 
 import os
-import shlex
-import subprocess
 import sys
 import tempfile
 from dataclasses import dataclass
@@ -16,6 +14,7 @@ from pathlib import Path
 import click
 import h5py
 
+from skewbench import Error
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT
 
@@ -51,14 +50,11 @@ EXAMPLES = [
 
 
 def run(*command: object) -> str:
-    """Returns the output of a command. Ends the program with that output if the command fails."""
-    words = [str(word) for word in command]
-    done = subprocess.run(
-        words, cwd=ROOT, env=launch.environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    )
-    if done.returncode != 0:
-        raise click.ClickException(f"`{shlex.join(words)}` ended with exit code {done.returncode}:\n{done.stdout}")
-    return done.stdout.strip()
+    """Returns the output of a command. Ends the program with its message if the command fails."""
+    try:
+        return launch.output(*command, cwd=ROOT, env=launch.environment()).strip()
+    except Error as error:
+        raise click.ClickException(str(error)) from None
 
 
 def build_revision(revision: str, devices: list[str]) -> Path:

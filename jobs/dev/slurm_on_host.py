@@ -63,7 +63,8 @@ def missing() -> str:
     """Returns why Slurm cannot run here, or an empty string if it can."""
     if os.geteuid() != 0:
         return "only root can start slurmd"
-    if absent := [name for name in DAEMONS if not shutil.which(name, path=PATH)]:
+    absent = [name for name in DAEMONS if not shutil.which(name, path=PATH)]
+    if absent:
         return f"no {', '.join(absent)}: apt-get install slurm-wlm munge"
     tried = subprocess.run([*NAMESPACE, "true"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     return f"no namespace for its processes: {tried.stdout.strip()}" if tried.returncode else ""
@@ -81,7 +82,8 @@ class LocalSlurm:
     """Nodes n1, n2, ... that claim `cpus` processors each, whatever this host has."""
 
     def __init__(self, folder: Path, nodes: int = 4, cpus: int = 2):
-        self.folder, self.nodes = Path(folder), [f"n{number}" for number in range(1, nodes + 1)]
+        self.folder = Path(folder)
+        self.nodes = [f"n{number}" for number in range(1, nodes + 1)]
         # Open MPI takes the nodes for hosts. It would crash in their shared memory, and spin on their shared cores.
         self.environment = {
             **os.environ,
@@ -93,7 +95,8 @@ class LocalSlurm:
             "OMPI_ALLOW_RUN_AS_ROOT": "1",
             "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
         }
-        host, (port, *ports) = socket.gethostname(), free_ports(nodes + 1)
+        host = socket.gethostname()
+        port, *ports = free_ports(nodes + 1)
         described = [
             f"NodeName={name} NodeHostname={host} NodeAddr=127.0.0.1 Port={port} CPUs={cpus}\n"
             for name, port in zip(self.nodes, ports)
@@ -105,7 +108,7 @@ class LocalSlurm:
         if int(re.search(r"\d+", self.ask("slurmd", "-V"))[0]) >= 24:
             (self.folder / "cgroup.conf").write_text("CgroupPlugin=disabled\n")
 
-    def __enter__(self):
+    def __enter__(self) -> LocalSlurm:
         for name in ("state", *self.nodes):
             (self.folder / name).mkdir()
         key = self.folder / "munge.key"
@@ -121,16 +124,13 @@ class LocalSlurm:
                 stderr=output,
             )
         try:
-            self.wait(
-                "Slurm",
-                lambda: self.ask("sinfo", "--noheader", "--format=%D", "--states=idle").strip() == str(len(self.nodes)),
-            )
+            self.wait("Slurm", self._are_all_nodes_idle)
         except BaseException:
             self.__exit__()
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.daemons.stdin.close()
         self.daemons.wait()
 
@@ -142,14 +142,21 @@ class LocalSlurm:
     def wait(self, what: str, condition: Callable, seconds: float = 60) -> object:
         """Polls condition() and returns its first true value."""
         deadline = time.monotonic() + seconds
-        while not (answer := condition()):
+        while True:
+            answer = condition()
+            if answer:
+                return answer
             if time.monotonic() > deadline:
-                logs = "".join(
-                    f"{path.name}: {''.join(path.read_text().splitlines(True)[-5:])}"
-                    for path in self.folder.glob("*.log")
-                )
-                raise TimeoutError(
-                    f"{what}: not within {seconds} s\n{self.ask('squeue', '--array')}{self.ask('sinfo')}{logs}"
-                )
+                raise TimeoutError(f"{what}: not within {seconds} s\n{self._diagnosis()}")
             time.sleep(0.1)
-        return answer
+
+    def _are_all_nodes_idle(self) -> bool:
+        return self.ask("sinfo", "--noheader", "--format=%D", "--states=idle").strip() == str(len(self.nodes))
+
+    def _diagnosis(self) -> str:
+        """Returns the jobs, the nodes and the end of each daemon's log."""
+        text = self.ask("squeue", "--array") + self.ask("sinfo")
+        for log in self.folder.glob("*.log"):
+            last_lines = log.read_text().splitlines(keepends=True)[-5:]
+            text += f"{log.name}: {''.join(last_lines)}"
+        return text

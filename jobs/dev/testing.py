@@ -42,7 +42,7 @@ def run_skewbench(*arguments: object, cwd: Path | None = None, **variables: str)
 def cli(tmp_path: Path) -> Callable[..., subprocess.CompletedProcess]:
     """Runs the command in tmp_path, where its results go too. Fails unless it exits with `code`."""
 
-    def run(*arguments, code=0, **variables):
+    def run(*arguments: object, code: int = 0, **variables: str) -> subprocess.CompletedProcess:
         variables.setdefault("SKEWBENCH_WORK", str(tmp_path))
         done = run_skewbench(*arguments, cwd=tmp_path, **variables)
         assert done.returncode == code, done.stdout + done.stderr

@@ -25,6 +25,7 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.jobs.gpu import cuda_tools, ptx_text, sass
+from skewbench.jobs.run import launch
 
 PTX = "ptx"  # pseudo-architecture: the code that the translator and later GPUs use
 KEYS = {
@@ -93,7 +94,7 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
         for mangled, function in functions.items()
     ]
     for architecture, cubin in cubins.items():
-        usages = cuda_tools.parse_usage(cuda_tools.run(cuda_tools.find_tool("cuobjdump"), "-res-usage", cubin))
+        usages = cuda_tools.parse_usage(launch.output(cuda_tools.find_tool("cuobjdump"), "-res-usage", cubin))
         code = None
         if needs_code or any(usage.stack or usage.local for usage in usages.values()):
             code = sass.parse(cuda_tools.disassemble(cubin))

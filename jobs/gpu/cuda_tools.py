@@ -9,13 +9,13 @@ from __future__ import annotations
 import math
 import re
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
+from skewbench.jobs.run import launch
 
 ARCHITECTURES = ("sm_80", "sm_90")
 
@@ -23,27 +23,22 @@ ARCHITECTURES = ("sm_80", "sm_90")
 def find_tool(name: str, path: list = sys.path) -> Path:
     """Looks for a tool next to nvcc, on PATH and in this Python's packages. Raises Error if it is missing."""
     nvcc = shutil.which("nvcc")
-    beside = [Path(nvcc).parent / name] if nvcc else []
-    on_path = [Path(found)] if (found := shutil.which(name)) else []
-    packaged = [tool for folder in path if folder for tool in sorted(Path(folder).glob(f"nvidia/*/bin/{name}"))]
-    for tool in beside + on_path + packaged:
+    candidates = [Path(nvcc).parent / name] if nvcc else []
+    if shutil.which(name):
+        candidates.append(Path(shutil.which(name)))
+    for folder in filter(None, path):
+        candidates += sorted(Path(folder).glob(f"nvidia/*/bin/{name}"))
+    for tool in candidates:
         if tool.is_file():
             return tool
     raise Error(f"{name} was not found next to nvcc, on PATH or in Python's packages; run `make setup`")
-
-
-def run(*command: str | Path) -> str:
-    result = subprocess.run([str(part) for part in command], capture_output=True, text=True)
-    if result.returncode:
-        raise Error(f"{' '.join(map(str, command))} failed: {result.stderr.strip() or result.stdout.strip()}")
-    return result.stdout
 
 
 def disassemble(cubin: Path) -> str:
     """Returns nvdisasm's output, cached next to the cubin because a call takes half a second."""
     kept = cubin.with_suffix(".sass")
     if not kept.exists() or kept.stat().st_mtime < cubin.stat().st_mtime:
-        text = run(find_tool("nvdisasm"), "-c", cubin)
+        text = launch.output(find_tool("nvdisasm"), "-c", cubin)
         kept.write_text(text)
     return kept.read_text()
 
@@ -112,9 +107,7 @@ def short_name(demangled: str) -> str:
 def demangle(names: Iterable[str]) -> dict[str, str]:
     """Returns {mangled: short name}. Short names keep their template arguments, which distinguish instantiations."""
     names = sorted(set(names))
-    lines = subprocess.run(
-        ["c++filt"], input="\n".join(names), stdout=subprocess.PIPE, text=True, check=True
-    ).stdout.splitlines()
+    lines = launch.output("c++filt", input="\n".join(names)).splitlines()
     return {mangled: short_name(line) for mangled, line in zip(names, lines)}
 
 

@@ -37,7 +37,7 @@ def instruction(opcode: str, predicate: str, operands: str) -> sass.Instruction:
     return sass.Instruction(name, predicate)
 
 
-def _width_suffix(width_in_bytes):
+def _width_suffix(width_in_bytes: int) -> str:
     return {16: ".128", 8: ".64", 4: "", 2: ".U16", 1: ".U8"}[width_in_bytes]
 
 

@@ -178,7 +178,7 @@ def step_slots(function: Function, loops: dict[int, set[int]]) -> int:
     return 0
 
 
-def _is_padding(function, index):
+def _is_padding(function: Function, index: int) -> bool:
     """Detects an unconditional jump to itself, which pads the end of a kernel."""
     instruction = function.instructions[index]
     return (

@@ -10,8 +10,9 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.analysis.comm import comm_results
 from skewbench.analysis.report import layout
-from skewbench.jobs.measure.target import RESULTS, Step, Target, option_value
+from skewbench.jobs.measure.target import RESULTS, Step, Target
 from skewbench.jobs.run import launch
+from skewbench.jobs.run.launch import option_value
 
 WORKERS = 16  # comm_bench's default; it cannot use more ranks than workers
 AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations", "--memory", "--case")

@@ -97,7 +97,7 @@ class Hosts:
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         for name, keeper in self._keepers.items():
             launch.send_signal(signal.SIGKILL, self.processes(name))
             keeper.communicate()
@@ -149,14 +149,14 @@ class Hosts:
         """Takes a host off the switch. Its processes go on, and nobody is told: packets just vanish."""
         self._run("switch", f"ip link set {name} nomaster")
 
-    def _write_files(self):
+    def _write_files(self) -> None:
         for name, script in (("enter", ENTER), ("remote_shell", REMOTE_SHELL)):
             (self._folder / name).write_text(script)
             (self._folder / name).chmod(0o755)
         lines = [f"{address} {name}\n" for name, address in self.addresses.items()]
         (self._folder / "hosts").write_text("127.0.0.1 localhost\n" + "".join(lines))
 
-    def _add_namespaces(self, name):
+    def _add_namespaces(self, name: str) -> None:
         """Starts a process in new namespaces. It exits when its input closes, at the latest when this process dies."""
         keeper = subprocess.Popen(
             ["unshare", "--net", "--uts", "--mount", "sh", "-c", "echo ready; read -r _"],
@@ -173,7 +173,7 @@ class Hosts:
         self._keepers[name] = keeper
         (self._folder / name).write_text(f"{keeper.pid}\n")
 
-    def _add_host(self, name):
+    def _add_host(self, name: str) -> None:
         self._add_namespaces(name)
         self._run(
             "switch", f"ip link add {name} up master switch type veth peer name eth0 netns {self._keepers[name].pid}"
@@ -188,7 +188,7 @@ class Hosts:
             "ip link set lo up",
         )
 
-    def _run(self, name, *lines):
+    def _run(self, name: str, *lines: str) -> None:
         """Runs shell commands on a host or on the switch. Raises Error at the first that fails."""
         for line in lines:
             done = subprocess.run(

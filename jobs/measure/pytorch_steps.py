@@ -28,7 +28,15 @@ MODULES = {
 class Layer(nn.Module):
     """A layer of bench/train/models/architecture.h. `input` and `residual` are the numbers of activations."""
 
-    def __init__(self, kind, input=None, residual=None, relu=False, loss_weight=0, **arguments):
+    def __init__(
+        self,
+        kind: str,
+        input: int | None = None,
+        residual: int | None = None,
+        relu: bool = False,
+        loss_weight: float = 0,
+        **arguments: object,
+    ):
         super().__init__()
         self.kind, self.relu, self.loss_weight = kind, relu, loss_weight
         self.sources = (input, residual)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,13 +23,6 @@ class Step:
     on_device: bool = False
     heading: str = ""  # printed before the program's output
     run: Callable[[list[str]], int] | None = None  # outside Slurm, runs the launch line in place of launch.run()
-
-
-def option_value(options: Sequence[str], name: str) -> str:
-    """Returns the last value of one of a program's options, or an empty string."""
-    words = [part for option in options for part in option.split("=", 1)]
-    values = [value for word, value in zip(words, words[1:]) if word == name]
-    return values[-1] if values else ""
 
 
 def _unused_stem(name: str) -> Path:

@@ -438,6 +438,26 @@ def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:
     yield from box
 
 
+def output(*command: object, **options: object) -> str:
+    """Returns what a program prints. `options` are those of subprocess.run(). Raises Error if it fails."""
+    words = [str(word) for word in command]
+    try:
+        done = subprocess.run(words, capture_output=True, text=True, errors="replace", **options)
+    except OSError as error:
+        raise Error(f"{words[0]} cannot be started: {error.strerror}") from None
+    if done.returncode != 0:
+        reason = done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}"
+        raise Error(f"`{shlex.join(words)}` failed: {reason}")
+    return done.stdout
+
+
+def option_value(options: Sequence[str], name: str) -> str:
+    """Returns the last value of one of a program's options, or an empty string."""
+    words = [part for option in options for part in option.split("=", 1)]
+    values = [value for word, value in zip(words, words[1:]) if word == name]
+    return values[-1] if values else ""
+
+
 def termination_target(leader: int) -> int:
     """Returns the process that should receive SIGTERM: an Open MPI rank if there is one, else `leader`.
 

@@ -12,22 +12,24 @@ import math
 import os
 import re
 import shlex
+import shutil
 import signal
+import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from skewbench import Error
+from skewbench import Error, paths
 from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import case_state
 from skewbench.analysis.sweeps.case import Case
-from skewbench.jobs.run import launch, storing
+from skewbench.jobs import repository
+from skewbench.jobs.run import launch
 from skewbench.jobs.run.attempt import Attempt, save_checkpoints
 from skewbench.jobs.run.progress import Bars, duration, say
-from skewbench.paths import BUILD
 
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE = 60  # seconds after which a log names a case that is still running
@@ -74,7 +76,7 @@ class Task:
 
 
 @dataclass
-class Job:
+class RunningTask:
     """A task that is running."""
 
     task: Task
@@ -109,7 +111,7 @@ class Runner:
         self.signal = 0
         self.failures = 0
         self._deadline = time.monotonic() + 3600 * settings.hours
-        self._jobs: dict[int, Job] = {}  # by slot, from 0 to settings.jobs - 1
+        self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to settings.jobs - 1
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
         self._began = 0.0
@@ -150,7 +152,7 @@ class Runner:
         """Runs the tasks, and those that follow from them. Returns the outcomes in the order in which they came."""
         self._check_gpus(tasks)
         if self.settings.store and tasks and not self._driver_copy:
-            self._driver_copy = storing.copy_driver()
+            self._driver_copy = copy_driver()
         launch.catch_signals(self._note_signal)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         with Bars() as bars:
@@ -174,7 +176,7 @@ class Runner:
     def _command(self, task: Task, slot: int) -> list[str]:
         """Returns the launch line. Only a case that has all cores to itself is pinned to them."""
         case = replace(task.case)
-        if case.build == BUILD and self._driver_copy:
+        if case.build == paths.BUILD and self._driver_copy:
             case.build = self._driver_copy
         if self._may_replace(case.name):
             case.options = {"if-changed": "restart"} | case.options
@@ -226,7 +228,7 @@ class Runner:
     def _timeout(self, task: Task) -> float:
         return self.settings.timeout or task.timeout or math.inf
 
-    def _has_timed_out(self, job: Job) -> bool:
+    def _has_timed_out(self, job: RunningTask) -> bool:
         return job.attempt.seconds > self._timeout(job.task)
 
     def _has_room_for(self, task: Task) -> bool:
@@ -251,11 +253,11 @@ class Runner:
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)
             return
-        self._jobs[slot] = Job(task, attempt, task.core_seconds() or 0.0)
+        self._jobs[slot] = RunningTask(task, attempt, task.core_seconds() or 0.0)
         if self.settings.idle:
             attempt.lower_priority()
 
-    def _collect(self, job: Job) -> None:
+    def _collect(self, job: RunningTask) -> None:
         """Ends a job, and reports its outcome."""
         task, attempt = job.task, job.attempt
         was_killed = not attempt.has_exited()
@@ -336,3 +338,14 @@ def _archive(result: Path) -> None:
     place.parent.mkdir(exist_ok=True)
     with contextlib.suppress(FileNotFoundError):  # a concurrent runner has moved it
         result.rename(place)
+
+
+def copy_driver() -> Path:
+    """Returns a build folder that lasts as long as this process, and that neither a rebuild nor a commit changes."""
+    build = Path(tempfile.mkdtemp(dir=launch.process_folder()))
+    (build / "bin").mkdir()
+    revision = repository.revision_of(Path(shutil.copy(paths.program("train"), build / "bin")))
+    (build / "bin/revision").write_text(f"{revision} no\n")  # the driver reads this instead of asking git
+    for name in ("share", "bin/python"):  # where it looks for datasets and for PyTorch
+        (build / name).symlink_to(paths.BUILD / name)
+    return build

@@ -22,7 +22,7 @@ from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import Sweep
 from skewbench.analysis.sweeps.toml_file import read_toml, unknown
 from skewbench.jobs.run import launch
-from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, relative
+from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
 
 KINDS = {str: "a text", int: "a whole number", list: "a list of texts"}
 LONGEST_ARRAY = 1000  # Slurm's highest task index, unless the administrator has raised MaxArraySize
@@ -157,8 +157,7 @@ class Cluster:
 
 def read_cluster(path: str | Path) -> Cluster:
     """Reads a cluster file, or an example such as jobs/clusters/cpu.toml from any folder. Raises Error."""
-    if not Path(path).exists() and (ROOT / path).exists():
-        path = ROOT / path
+    path = find(path)
     table = read_toml(path)
     kinds = {name.replace("_", "-"): type(default) for name, default in vars(Cluster()).items()}
     for name, value in table.items():

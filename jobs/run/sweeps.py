@@ -13,7 +13,6 @@ from skewbench.analysis.runs.sweep_cases import RUNS
 from skewbench.analysis.sweeps import case_state, sweep_file
 from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import Sweep, SweepFile
-from skewbench.jobs.run import storing
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Task, tally
 from skewbench.jobs.run.tune import first_trials
@@ -56,10 +55,14 @@ def load(path: str, only: str, overrides: list[str]) -> Sweep:
 
 def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
     def store(task: Task, outcome: Outcome) -> None:
-        if runner.settings.store and outcome.finished:
-            storing.store(sweep.name, outcome.run, task.core_seconds())
+        if not outcome.finished:
+            return
+        run = outcome.run
+        if run.environment.get("git_dirty") != "no":
+            raise Error(f"not stored: {run.path} has no revision, or its tree had changes; remove it to run it again")
+        stored.add(sweep.name, run, task.core_seconds())
 
-    return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store)
+    return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)
 
 
 def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:

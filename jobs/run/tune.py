@@ -24,7 +24,7 @@ FOLDER = WORK / "results/tuning"
 MOST_MOVES = 30  # along the grid, before a search gives up
 
 
-class Score(NamedTuple):
+class TrialScore(NamedTuple):
     """The quality of a trial: a sort key, of which larger is better, and the same as text."""
 
     key: tuple
@@ -63,20 +63,20 @@ def climb(score: Callable[[int], object], start: int) -> int:
     raise Error(f"no learning rate is better than its neighbours after {MOST_MOVES} moves along the grid")
 
 
-def score_of(outcome: Outcome) -> Score:
+def score_of(outcome: Outcome) -> TrialScore:
     """Returns the score of a finished trial."""
     if outcome.state == "DIVERGED":
-        return Score((-math.inf,), "diverged")
+        return TrialScore((-math.inf,), "diverged")
     loss = outcome.run.rows["loss_of_average"][-1]
     steps = outcome.run.steps_to_optimum()
     if math.isfinite(steps):
-        return Score((-steps, 0), f"{steps:g} steps")
+        return TrialScore((-steps, 0), f"{steps:g} steps")
     if math.isinf(steps):  # it missed the target
-        return Score((-steps, -loss), f"{steps:g} steps")
+        return TrialScore((-steps, -loss), f"{steps:g} steps")
     accuracy = outcome.accuracy()
     if not math.isnan(accuracy):
-        return Score((accuracy,), f"{accuracy:.2f} %")
-    return Score((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
+        return TrialScore((accuracy,), f"{accuracy:.2f} %")
+    return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
 
 
 class Search:
@@ -88,7 +88,7 @@ class Search:
         self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
         self.followers: list[Search] = []  # the searches that start from this one's result
         self.start = len(file.rates) // 2
-        self.scores: dict[int, Score] = {}
+        self.scores: dict[int, TrialScore] = {}
 
     def start_at(self, rate: float) -> None:
         """Makes the search start at the grid index that is closest to a rate."""

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 from pathlib import Path
 
-from skewbench.paths import IN_CLONE, ROOT
+from skewbench.jobs import repository
+from skewbench.paths import ROOT
 
 PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
 # These keep the paths that they have in a clone.
@@ -38,25 +38,9 @@ exec python3 "$@"
 """
 
 
-def git_state() -> tuple[str, str]:
-    """Returns the commit, and "yes" or "no" for whether files differ from it. Without git both are "unknown"."""
-    if not IN_CLONE:
-        commit, changed = (ROOT / "build/bin/revision").read_text().split()
-        return commit, changed
-
-    def ask(*words: str) -> str:
-        command = ["git", "--no-optional-locks", "--git-dir=.git", *words]
-        return subprocess.check_output(command, cwd=ROOT, text=True, stderr=subprocess.DEVNULL).strip()
-
-    try:
-        return ask("rev-parse", "HEAD"), "yes" if ask("status", "--porcelain") else "no"
-    except (OSError, subprocess.CalledProcessError):
-        return "unknown", "unknown"
-
-
 def write_revision(folder: Path) -> None:
     """Writes the file from which the programs in `folder` take the revision that their results name."""
-    (folder / "revision").write_text(" ".join(git_state()) + "\n")
+    (folder / "revision").write_text(" ".join(repository.state()) + "\n")
 
 
 def copy_sources(names: tuple[str, ...], target: Path) -> None:

@@ -6,27 +6,18 @@ import importlib.util
 import os
 import re
 import shutil
-import subprocess
 import sys
 import sysconfig
 from collections import defaultdict
 from pathlib import Path
 
 from skewbench import Error
+from skewbench.jobs.run.launch import output
 from skewbench.paths import BUILD, ROOT
 
 SETUP = ROOT / "jobs/setup"
 PIP_INSTALL = "-I -m pip install -q --disable-pip-version-check --no-input --no-compile --no-user --prefer-binary"
 NO_DEVICE = 100  # CUDA's error code
-
-
-def output(*command: str | Path, text: str | None = None) -> str:
-    """Returns what a command prints, given `text` as input. Raises Error with its last message if it fails."""
-    done = subprocess.run(command, input=text, capture_output=True, text=True, errors="replace")
-    if done.returncode:
-        reason = done.stderr.strip().rpartition("\n")[2] or f"exit code {done.returncode}"
-        raise Error(f"{command[0]} failed: {reason}")
-    return done.stdout
 
 
 def stub_function(name: str) -> str:
@@ -57,7 +48,7 @@ def build_cuda_stub(site: Path) -> None:
             script.write(f"{version} {{ global: {'; '.join(sorted(functions[version]))}; }};\n")
     source = "".join(map(stub_function, sorted(set().union(*functions.values()))))
     flags = ["-w", "-fno-builtin", "-shared", "-fPIC", f"-Wl,--version-script={folder / 'versions'}"]
-    output(os.environ.get("CC", "gcc"), *flags, "-o", folder / "none.so", "-x", "c", "-", text=source)
+    output(os.environ.get("CC", "gcc"), *flags, "-o", folder / "none.so", "-x", "c", "-", input=source)
     for name in libraries:
         (folder / name).unlink(missing_ok=True)
         (folder / name).symlink_to("none.so")
@@ -97,4 +88,4 @@ if __name__ == "__main__":
     try:
         set_up()
     except (Error, OSError) as error:
-        sys.exit(f"python: {error}")
+        sys.exit(f"python: {str(error).splitlines()[-1]}")  # pip ends with the reason

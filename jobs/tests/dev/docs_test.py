@@ -8,7 +8,8 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench.analysis.tests.fixture import write_file
-from skewbench.jobs.dev import docs, repository
+from skewbench.jobs import repository
+from skewbench.jobs.dev import docs
 from skewbench.paths import ROOT, program
 
 pytestmark = pytest.mark.git

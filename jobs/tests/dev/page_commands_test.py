@@ -11,7 +11,8 @@ import pytest
 from skewbench import Error
 from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs import cli as command_line
-from skewbench.jobs.dev import docs, repository
+from skewbench.jobs import repository
+from skewbench.jobs.dev import docs
 from skewbench.paths import BUILD, ROOT, program
 
 PLACEHOLDER = re.compile(r"\b[A-Z]+\b|\.\.\.|\$")

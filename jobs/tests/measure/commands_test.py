@@ -7,7 +7,7 @@ import pytest
 
 from skewbench.analysis.comm import comm_results
 from skewbench.analysis.tests.fixture import write_file
-from skewbench.jobs.measure import pytorch, train
+from skewbench.jobs.measure import compute, pytorch
 from skewbench.paths import BUILD
 
 ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
@@ -94,7 +94,7 @@ def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():
 
 
 @pytest.mark.full
-@pytest.mark.skipif(train.task_python() != str(BUILD / "bin/python"), reason="no PyTorch: make python")
+@pytest.mark.skipif(compute.task_python() != str(BUILD / "bin/python"), reason="no PyTorch: make python")
 def test_a_network_is_timed_beside_pytorch(cli):
     output = cli("bench", "pytorch", "lenet5", "--device", "host", "--repetitions", "1").stdout
     assert re.search(r"^lenet5/\w+( +[\d.]+){5}$", output, re.MULTILINE), output

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from skewbench.analysis.tests.fixture import BUILD, FolderTest, capture, wait_for, write_file
-from skewbench.jobs.gpu import gpu_run
+from skewbench.jobs.dev import gtest_programs
 from skewbench.jobs.run import launch
 from skewbench.paths import ROOT
 
@@ -152,7 +152,7 @@ class CommandsTest(FolderTest):
 
 
 def test_the_list_of_tests_begins_with_kernels_and_gives_mpi_tests_their_ranks(tmp_path):
-    gpu_run.write_test_list(tmp_path)
+    gtest_programs.write_gpu_list(tmp_path)
     lines = (tmp_path / "gpu/tests.txt").read_text().splitlines()
     assert lines[0].startswith("kernels/")
     assert {len(line.split()) for line in lines if "_mpi_test" in line} == {2}

@@ -34,10 +34,12 @@ above = 19
 """
 RUN_CLAIM = """import pathlib, sys
 from skewbench.analysis.papers import claims
-from skewbench.jobs.commands.paper_runs import run_claims
+from skewbench.jobs.run.papers import run_claims
+from skewbench.jobs.run.runner import Runner, Settings
 path = pathlib.Path(sys.argv[1])
-code = run_claims([path], 2, [], False)
-print(claims.load(path).findings[0].effect.verdict, code)
+runner = Runner(Settings(jobs=2))
+run_claims(runner, [path], [])
+print(claims.load(path).findings[0].effect.verdict, runner.finish())
 """
 
 

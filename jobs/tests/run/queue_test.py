@@ -15,7 +15,8 @@ from skewbench.analysis.papers import costs
 from skewbench.analysis.runs import stored
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
-from skewbench.jobs.run import launch, queue, storing
+from skewbench.jobs import repository
+from skewbench.jobs.run import launch, queue, runner
 
 REVISION = "0123456789abcdef0123456789abcdef01234567"
 SWEEP = """name = "sweep{}"
@@ -172,8 +173,8 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, monkeypatch):
-    monkeypatch.setattr(storing, "ROOT", tmp_path)
-    monkeypatch.setattr(storing, "BUILD", tmp_path / "build")
+    monkeypatch.setattr(repository, "ROOT", tmp_path)
+    monkeypatch.setattr(repository, "BUILD", tmp_path / "build")
     monkeypatch.setattr(paths, "BUILD", tmp_path / "build")
     source = tmp_path / "bench/train/train_main.cc"
 
@@ -187,7 +188,7 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
 
     def assert_refused(message):
         with pytest.raises(Error, match=message):
-            storing.copy_driver()
+            runner.copy_driver()
 
     write_file(source, "first")
     build()
@@ -196,7 +197,7 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
     git("add", "bench")
     git("commit", "-m", "first")
     write_file(tmp_path / "results/stored/mine.csv", "")
-    assert re.fullmatch(r"\w{40,} no\n", (storing.copy_driver() / "bin/revision").read_text())
+    assert re.fullmatch(r"\w{40,} no\n", (runner.copy_driver() / "bin/revision").read_text())
     write_file(source, "second")
     build()
     assert_refused("Commit your changes")
@@ -206,7 +207,7 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
 
 
 def test_the_real_driver_lists_its_sources():
-    sources = storing._sources(paths.program("train"))
+    sources = repository._sources(paths.program("train"))
     assert re.fullmatch("[0-9a-f]{64}", sources["bench/train/algorithms/d_psgd.cc"])
 
 

@@ -5,8 +5,8 @@ import pytest
 from skewbench import Error
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
+from skewbench.jobs.commands import rerun
 from skewbench.jobs.dev.testing import run_skewbench
-from skewbench.jobs.run import rerun
 
 
 def test_a_stored_run_takes_the_same_steps_again():

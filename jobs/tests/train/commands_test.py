@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench.jobs.commands import list as list_command
+from skewbench.jobs.commands import train
 from skewbench.jobs.commands import train as train_command
-from skewbench.jobs.run import train
 from skewbench.jobs.tests.train.helpers import SECONDS, TRAIN, small
 from skewbench.paths import BUILD
 

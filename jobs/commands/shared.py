@@ -1,12 +1,37 @@
-"""The options that the commands of the runner share."""
+"""What several commands share: the options of the runner, and the passing of options to a program."""
 
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import click
 
+from skewbench import Error, paths
+from skewbench.jobs.run import launch
+
 POSITIVE = click.IntRange(min=1)
+
+
+class ProgramCommand(click.Command):
+    """Passes unknown options to a program, and adds them to the help. `program` is a name in build/bin, or a path."""
+
+    ignore_unknown_options = True
+
+    def __init__(self, program: str | Path, **settings: object) -> None:
+        super().__init__(**settings)
+        self.program = program
+        self.params.append(click.Argument(["options"], nargs=-1, type=click.UNPROCESSED, metavar=""))
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        try:
+            path = self.program if isinstance(self.program, Path) else paths.program(self.program)
+            _title, _, options = launch.output(path, "--help").partition("\n\n")
+        except Error as error:
+            formatter.write(f"\nThe other options are the program's, but {error}.\n")
+            return
+        options = re.sub(r"(?m)^(Options:|  (-h,--help|--version|--ranks) .*)\n", "", options)
+        formatter.write(f"\nOptions of {path.name}:\n{options.rstrip()}\n")
 
 
 def check_pattern(_context: click.Context, _option: click.Parameter, pattern: str | None) -> str | None:

@@ -1,8 +1,10 @@
-"""The benchmarks of computation: kernels, whole training steps, and the same steps beside PyTorch."""
+"""The benchmarks of computation: kernels, whole training steps, the same steps beside PyTorch, and a GPU's day."""
 
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import shutil
 import statistics
 import sys
@@ -13,8 +15,11 @@ from pathlib import Path
 import h5py
 
 from skewbench import Error
-from skewbench.jobs.measure.target import Step, Target, option_value
+from skewbench.jobs import repository
+from skewbench.jobs.dev import gtest_programs
+from skewbench.jobs.measure.target import RESULTS, Step, Target
 from skewbench.jobs.run import launch
+from skewbench.jobs.run.launch import option_value
 from skewbench.paths import BUILD, ROOT
 
 GB_ALLOWED = {16: 1, 1024: 4}  # by workers
@@ -29,6 +34,7 @@ START_UP_HEADING = """\
 # excluding the final evaluation"""
 START_UPS = 5
 START_UP_SECONDS = 2.0  # required
+GPU_TIMING_PHASES = "kernels,steps,pytorch,ncu"
 
 
 def kernels(target: Target, options: list[str]) -> int:
@@ -109,3 +115,28 @@ def beside_pytorch(target: Target, models: list[str], device: str | None, batch:
     script = ROOT / "jobs/measure/pytorch.py"
     command = [task_python(), script, target.program("bench_train"), device, batch, repetitions, *models]
     return target.start([Step(command)])
+
+
+def gpu_day(target: Target, options: list[str]) -> int:
+    """Runs the phases that gpu_day's `options` choose, by default those that time the GPU. Returns the exit code."""
+    only_lists = "--list" in options
+    if not (target.cluster or target.dry_run or only_lists or launch.gpus()):
+        raise Error("there is no CUDA device here; --cluster FILE submits to a node that has one")
+    launcher = launch.find_launcher(target.program("train"))
+    phases = option_value(options, "--phases") or GPU_TIMING_PHASES
+    if re.search("tests|sanitizer", phases) and not target.dry_run:
+        gtest_programs.write_gpu_list(target.build)
+
+    # Tests run side by side, so there are more ranks than cores. gpu_day adds -np.
+    mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
+    commit, changed = repository.state()
+    command = [
+        "env",
+        f"GPU_DAY_BUILD={target.build}",
+        f"GPU_DAY_MPIRUN={shlex.join(mpirun)}",
+        f"GPU_DAY_REVISION={commit}, changed: {changed}",
+        ROOT / "jobs/gpu/gpu_day",
+        *("--full", "--minutes=120", f"--phases={phases}", f"--out={RESULTS}/gpu", f"--python={task_python()}"),
+        *options,
+    ]
+    return target.start([Step(command, on_device=True)])
