@@ -249,6 +249,8 @@ class Runner:
             task.folder.mkdir(parents=True, exist_ok=True)
             if outcome.complete:
                 _archive(outcome.run.path)
+            if not self.settings.store:
+                task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
             attempt = Attempt(self._command(task, slot), task.file("log"), launch.environment(task.case.on_device))
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)

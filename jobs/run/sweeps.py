@@ -60,6 +60,10 @@ def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
         run = outcome.run
         if run.environment.get("git_dirty") != "no":
             raise Error(f"not stored: {run.path} has no revision, or its tree had changes; remove it to run it again")
+        # A driver names the clone's revision even if it was built from older sources. Only --store checks that, and
+        # only --store records a cost.
+        if outcome.outdated and task.core_seconds() is None:
+            raise Error(f"not stored: {run.path} came from other sources; remove it to run it again")
         stored.add(sweep.name, run, task.core_seconds())
 
     return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)

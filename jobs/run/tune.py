@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from skewbench import Error
-from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 from skewbench.analysis.sweeps import file_names
 from skewbench.analysis.sweeps.case import LAUNCH
 from skewbench.analysis.sweeps.sweep_file import SweepFile
@@ -22,6 +22,7 @@ from skewbench.paths import WORK
 
 FOLDER = WORK / "results/tuning"
 MOST_MOVES = 30  # along the grid, before a search gives up
+HARMLESS_OVERRIDES = {*NOT_PART_OF_A_CASE, "device", "threads", "checkpoint-every", "if-changed"}  # keep the best rate
 
 
 class TrialScore(NamedTuple):
@@ -133,14 +134,16 @@ class Search:
         return tasks
 
     def _save(self, best: int) -> None:
-        say(f"chose lr {self._rate(best):g} for {self.key}")
+        changed = [f"{name}={value}" for name, value in self.file.overrides.items() if name not in HARMLESS_OVERRIDES]
+        remark = f"; tuned with {' '.join(changed)}, but runs without that take it too" if changed else ""
+        say(f"chose lr {self._rate(best):g} for {self.key}{remark}")
         if self.key in self.file.tuned():  # a concurrent search has finished first
             return
         tried = ", ".join(f"{self._rate(index):g}: {score.text}" for index, score in sorted(self.scores.items()))
         with open(self.file.rates_path, "a", encoding="utf-8") as rates:
             if rates.tell() == 0:
                 rates.write("# Chosen by `skewbench sweep tune`. Each comment lists the rates that were tried.\n")
-            rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}\n')
+            rates.write(f'"{self.key}" = {self._rate(best):g}  # {tried}{remark}\n')
 
 
 def most_similar(key: str, others: list[str]) -> str:

@@ -3,9 +3,13 @@
 import os
 import re
 import sys
+from unittest.mock import Mock
 
+from skewbench.analysis.papers import claims
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.jobs.run import papers
+from skewbench.jobs.run.runner import Settings
 
 CLAIM = """name = "mine"
 reason = "A run takes its steps."
@@ -77,3 +81,11 @@ def test_published_rates_need_no_tuning(cli, tmp_path):
     with_tuning = cli(*command, "--tune", SKEWBENCH_WORK=str(tmp_path)).stdout
     assert re.findall(r"--out results/(\w+)/", with_tuning) == ["tuning", "runs"]
     assert list(tmp_path.iterdir()) == []
+
+
+def test_the_cases_of_a_claim_in_the_queue_are_left_to_it():
+    queued = [path for path in claims.files([]) if claims.load(path).in_queue]
+    assert queued
+    runner = Mock(settings=Settings(), is_stopped=False)
+    papers.run_claims(runner, queued, [])
+    assert not any(call.args[0] for call in runner.run.call_args_list)

@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -17,6 +18,7 @@ from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
 from skewbench.jobs import repository
 from skewbench.jobs.run import launch, queue, runner
+from skewbench.jobs.tests.run import fake_driver
 
 REVISION = "0123456789abcdef0123456789abcdef01234567"
 SWEEP = """name = "sweep{}"
@@ -113,6 +115,14 @@ def test_missing_rates_are_tuned_first(work):
     assert [float(run.config["lr"]) for run in work.stored()] == [rate, rate], "the trials are not stored"
 
 
+def test_cases_are_stored_once_by_two_queues(work):
+    work.write("seed = [1, 2, 3]")
+    other = work.start("--jobs", "1")
+    work.queue("--jobs", "1")
+    assert other.wait(TIMEOUT) == 0
+    assert sorted(run.config["seed"] for run in work.stored()) == ["1", "2", "3"]
+
+
 def test_every_signal_leaves_a_checkpoint_and_no_process(work):
     work.write(ENDLESS)
 
@@ -146,6 +156,10 @@ def test_it_runs_a_copy_of_the_driver_at_idle_priority(work):
     process = work.start("--priority", "idle")
     rank = work.rank()
     wait_for(lambda: os.sched_getscheduler(rank) == os.SCHED_IDLE)
+    assert os.getpriority(os.PRIO_PROCESS, rank) == 19
+    session = Path(f"/proc/{rank}/autogroup")
+    if os.access(session, os.W_OK):
+        wait_for(lambda: session.read_text().endswith("nice 19\n"))
     driver = re.search(r"(\S+/bin/train) ", work.files("*.log")[0].read_text())[1]
     process.kill()
     process.wait()
@@ -169,6 +183,18 @@ def test_only_runs_of_a_clean_revision_are_stored(work):
     work.run([*sweep, "--store"])
     (cost,) = work.files("*.cost")
     assert [run.core_seconds for run in work.stored()] == [round(float(cost.read_text()), 1)]
+
+
+def test_a_run_of_a_stale_driver_is_not_stored(tmp_path):
+    """It names the revision that the clone had then, but not the one that it was built from."""
+    work = fake_driver.Workplace(tmp_path)
+    work.write('[[grid]]\nskew = "iid"\n')
+    write_file(work.bin / "revision", f"{REVISION} no\n")
+    write_file(work.results / f"{fake_driver.stem('iid')}.cost", "5000")  # of an earlier attempt with --store
+    work.sweep("run")
+    write_file(work.bin / "built", "second")
+    assert "came from other sources" in " ".join(work.sweep("run", "--store", code=1).split())
+    assert not (tmp_path / "results/stored").exists()
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
@@ -198,6 +224,10 @@ def test_a_driver_has_the_revision_only_if_its_sources_are_committed(tmp_path, m
     git("commit", "-m", "first")
     write_file(tmp_path / "results/stored/mine.csv", "")
     assert re.fullmatch(r"\w{40,} no\n", (runner.copy_driver() / "bin/revision").read_text())
+    if os.geteuid() == 0:
+        os.chown(tmp_path, 65534, 65534)  # git distrusts a clone of another user
+        runner.copy_driver()
+        os.chown(tmp_path, 0, 0)
     write_file(source, "second")
     build()
     assert_refused("Commit your changes")
@@ -234,7 +264,9 @@ def test_the_other_items_have_their_cases(number, count, tmp_path, monkeypatch):
     (item,) = queue.load(queue.PATH, [str(number)], [])
     if item.missing_data():
         pytest.skip(item.missing_data())
-    assert len({frozenset(config.items()) for config in committed_configs(number)}) == count
+    configs = committed_configs(number)
+    assert len({frozenset(config.items()) for config in configs}) == count
+    assert costs.Costs().estimate(configs).seconds > 0
 
 
 def test_figure_4_has_two_runs_in_the_authors_set_up(tmp_path, monkeypatch):

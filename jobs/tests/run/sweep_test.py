@@ -15,7 +15,7 @@ from skewbench.analysis.tests.example_results import write_example
 from skewbench.analysis.tests.fixture import TIMEOUT, wait_for
 from skewbench.jobs.run import launch
 from skewbench.jobs.run.runner import Runner, Settings, Task
-from skewbench.jobs.tests.run.fake_driver import Workplace, stem
+from skewbench.jobs.tests.run.fake_driver import TRAIN, Workplace, stem
 
 MPI_AXES = """
 [mpi.shared]
@@ -294,3 +294,10 @@ def test_an_invalid_sweep_file_is_rejected(work, text, message):
     work.write(text, head="")
     with pytest.raises(Error, match=message):
         sweep_file.load(work.file).sweep(untuned="guess")
+
+
+def test_a_character_that_the_locale_lacks_does_not_stop_the_runner(work):
+    work.write('[[grid]]\nskew = ["fail", "iid"]\n')
+    (work.bin / "train").write_text(TRAIN.replace("ran away", r"ran $(printf '\303\244')way"))
+    work.environment["PYTHONIOENCODING"] = "ascii"
+    assert "1 FAILED, 1 PASSED" in work.sweep("run", code=1)

@@ -11,8 +11,9 @@ from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.sweeps.toml_file import read_toml
 from skewbench.analysis.tests.example_results import write_example
+from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.run import tune
-from skewbench.jobs.tests.run.fake_driver import Workplace
+from skewbench.jobs.tests.run.fake_driver import TRAIN, Workplace
 
 TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n"
 
@@ -108,6 +109,22 @@ def test_a_failed_trial_affects_only_its_own_rate(work):
     work.write(TUNE + '[[grid]]\nskew = ["fail", "iid"]\n')
     assert "the data ran away" in work.sweep("tune", code=1)
     assert list(rates(work)) == ["skew=iid"]
+
+
+def test_a_search_continues_after_a_failed_trial(work):
+    work.write(TUNE + '[[grid]]\nskew = "iid"\n')
+    write_file(work.bin / "train", TRAIN.replace("case $skew in", "[ $lr != 0.05 ] || exit 1\ncase $skew in"))
+    work.sweep("tune", code=1)
+    write_file(work.bin / "train", TRAIN)
+    work.sweep("tune")
+    assert rates(work) == {"skew=iid": 0.05}
+    assert len(work.starts()) == 5 + 1, "only the failed trial runs twice"
+
+
+def test_a_rate_names_the_overrides_that_it_was_tuned_with(work):
+    work.write(TUNE + '[[grid]]\nskew = "iid"\n')
+    assert "tuned with workers=4" in work.sweep("tune", "--set", "workers=4")
+    assert "tuned with workers=4" in work.file.with_suffix(".rates.toml").read_text()
 
 
 def test_a_sweep_without_a_tune_table_is_refused(work):
