@@ -11,7 +11,6 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn
 from rich.table import Column
 
-from skewbench.analysis.report.layout import printable
 from skewbench.paths import relative
 
 WIDTH = 80
@@ -33,7 +32,7 @@ def say(text: str) -> None:
     """Prints a line, wrapped between words. A full disk or a closed pipe does not stop the runner."""
     lines = textwrap.wrap(relative(text), WIDTH, subsequent_indent="  ", break_on_hyphens=False, break_long_words=False)
     try:
-        print(printable("\n".join(lines)), flush=True)
+        print("\n".join(lines), flush=True)
     except OSError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
