@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from skewbench.analysis.comm.comm_results import CommResult
-from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, panels, plt, ticker
+from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, panels, plt, save, ticker
 
 if TYPE_CHECKING:  # figure_style must be the first to import Matplotlib
     from matplotlib.axis import Axis
@@ -51,10 +51,7 @@ def draw(result: CommResult, stem: Path) -> list[str]:
         for members in _grouped(rows, *APART):
             parts = [members[0]["operation"], *(f"{axis}{members[0][axis]}" for axis in varied)]
             name = f"{stem}_" + re.sub(r"[^\w.]+", "_", "_".join(parts))
-            figure = _figure(members, looks)
-            figure.savefig(f"{name}.svg", metadata={"Date": None})
-            figure.savefig(f"{name}.png", dpi=200)
-            plt.close(figure)
+            save(_figure(members, looks), f"{name}.svg", f"{name}.png")
             written.append(f"{name}.svg")
     return written
 

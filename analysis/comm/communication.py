@@ -11,7 +11,7 @@ import click
 
 from skewbench.analysis.comm.comm_figure import label_log_axis
 from skewbench.analysis.comm.comm_results import size_text
-from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt
+from skewbench.analysis.figures.figure_style import QUIET, STYLE, distinct_looks, look_of, panels, plt, save
 from skewbench.analysis.report import layout
 from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.paths import ROOT
@@ -155,9 +155,7 @@ def draw_figures(rows: list[Timing], folder: Path = RESULTS / "summaries") -> No
     """Writes the page's three figures."""
     with plt.rc_context(STYLE):
         for name, draw in FIGURES.items():
-            figure = draw(rows)
-            figure.savefig(folder / f"communication_{name}.svg", metadata={"Date": None})
-            plt.close(figure)
+            save(draw(rows), folder / f"communication_{name}.svg")
 
 
 @click.command()

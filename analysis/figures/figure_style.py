@@ -52,7 +52,11 @@ STYLE = {
     "svg.hashsalt": "skewbench",
     "svg.fonttype": "path",
     "pdf.fonttype": 42,  # TrueType, which journals ask for, instead of Type 3
-    "savefig.bbox": "tight",  # include labels outside the axes, however long
+}
+FILE_OPTIONS = {
+    ".svg": {"metadata": {"Date": None}},
+    ".pdf": {"metadata": {"CreationDate": None}},
+    ".png": {"dpi": 200},
 }
 
 # Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green
@@ -187,10 +191,9 @@ def legend_below(figure: plt.Figure, looks: dict[str, dict]) -> None:
     figure.legend(handles=handles, loc="upper center", bbox_to_anchor=(0.5, bottom), ncols=columns)
 
 
-def save(figure: plt.Figure, stem: Path) -> None:
-    """Writes STEM.svg, .pdf and .png, and closes the figure. The same figure gives the same bytes."""
-    box = figure.get_tightbbox().padded(0.1)  # measured once for all three
-    figure.savefig(f"{stem}.svg", bbox_inches=box, metadata={"Date": None})
-    figure.savefig(f"{stem}.pdf", bbox_inches=box, metadata={"CreationDate": None})
-    figure.savefig(f"{stem}.png", bbox_inches=box, dpi=200)
+def save(figure: plt.Figure, *files: Path | str) -> None:
+    """Writes a figure to SVG, PDF or PNG files, and closes it. The same figure gives the same bytes."""
+    box = figure.get_tightbbox().padded(0.1)  # with the labels outside the axes; measured once for all files
+    for file in files:
+        figure.savefig(file, bbox_inches=box, **FILE_OPTIONS.get(Path(file).suffix, {}))
     plt.close(figure)

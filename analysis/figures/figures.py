@@ -41,7 +41,8 @@ def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
     with plt.rc_context(figure_style.STYLE):
         for name, drawing in _drawings(grid):
             if drawing is not None:
-                figure_style.save(drawing.figure, folder / name)
+                files = [folder / f"{name}.{kind}" for kind in ("svg", "pdf", "png")]
+                figure_style.save(drawing.figure, *files)
                 drawings[name] = drawing
     return drawings
 

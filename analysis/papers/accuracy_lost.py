@@ -191,8 +191,7 @@ def draw(settings: list[Setting], path: Path, metric: str = "accuracy") -> None:
             right.set_title(f"Equal bytes (at most {budget:.0f} MB a worker)")
         title = f"Accuracy lost against all-reduce by the {METRICS[metric]}: {_setup_text(by_bytes)}, 95 % bands"
         figure.text(0, 1.09, title, fontsize=10.5)
-        figure.savefig(path, metadata={"Date": None} if path.suffix == ".svg" else None)
-        figure_style.plt.close(figure)
+        figure_style.save(figure, path)
 
 
 def _draw_panel(axis: Axes, chosen: dict[Method, dict[str, Setting]], sparse: bool, metric: str) -> list[LineEnd]:

@@ -140,7 +140,7 @@ def _number_text(value: float, metric: str) -> str:
 
 def draw(claims: list[Claim], path: Path) -> None:
     """Writes the figure, with one panel for each unit. A hollow mark means that seeds are missing."""
-    from skewbench.analysis.figures.figure_style import STYLE, log_ticks, plt  # Matplotlib is slow to load
+    from skewbench.analysis.figures.figure_style import STYLE, log_ticks, plt, save  # Matplotlib is slow to load
 
     panels = defaultdict(list)
     for claim in sorted(claims, key=lambda claim: claim.source):
@@ -160,8 +160,7 @@ def draw(claims: list[Claim], path: Path) -> None:
                 log_ticks(axis.xaxis)
         figure.axes[0].set_title("Seen in our small runs? Mean and 95 % interval", loc="left")
         figure.axes[0].tick_params(labeltop=True)  # the first panel is taller than a screen
-        figure.savefig(path, bbox_inches="tight", metadata={"Date": None} if path.suffix == ".svg" else None)
-        plt.close(figure)
+        save(figure, path)
 
 
 def _unit(finding: Finding) -> str:

@@ -129,6 +129,12 @@ def test_the_closest_set_up_is_chosen(write):
     assert row("BSP, GroupNorm/iid")[1].startswith("78.0 ±")
 
 
+def test_of_two_set_ups_as_close_the_one_with_more_seeds_is_chosen(write):
+    write_as_published(write, [0.76, 0.80], epochs="1")
+    write_as_published(write, [0.9], epochs="2")
+    assert row("BSP, GroupNorm/iid")[1].startswith("78.0 ±")
+
+
 def test_published_and_other_learning_rates_are_two_tables(write):
     name = "relaysum-table2"
     options = {"algorithm": "relaysgd", "topology": "double_binary_trees:pytorch", "skew": "dirichlet-published:1"}

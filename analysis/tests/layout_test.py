@@ -62,6 +62,7 @@ def test_latex_is_ascii_with_booktabs_rules():
         r"\bottomrule",
     ]
     assert r"{*}: a \& b" in text
+    assert r"\caption{\#1 \{\$\} \textbackslash{}}" in layout.as_latex(Block("#1 {$} \\", ["a"], []))
 
 
 def test_csv_holds_the_cells_alone():
