@@ -246,6 +246,8 @@ def _driver_options(stated: dict) -> dict:
         is_example = str(options.get(name)).startswith(EXAMPLES)
         if is_example and Path.cwd() != paths.ROOT:
             options[name] = f"{paths.ROOT}/{options[name]}"
+        elif ".py" in str(options.get(name)) and Path.cwd() != paths.WORK:  # cases start in WORK
+            options[name] = os.path.join(Path.cwd(), options[name])
     return options
 
 

@@ -43,6 +43,13 @@ def test_only_the_names_of_cases_need_the_driver(half_tuned, tmp_path, monkeypat
         half_tuned.sweep(untuned="skip")
 
 
+def test_a_task_in_the_current_folder_is_found_where_its_case_starts(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "mine.py").write_text("")
+    (tmp_path / "mine.toml").write_text('name = "mine"\nreason = "r"\n[[grid]]\ntask = "mine.py"\n')
+    assert sweep_file.load("mine.toml").sweep().cases[0].options["task"].startswith(f"{tmp_path}/mine.py@")
+
+
 def test_the_suites_sweeps_and_example_tasks_are_found_from_any_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     file = sweep_file.load("jobs/sweeps/diloco.toml")

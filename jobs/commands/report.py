@@ -116,10 +116,12 @@ def write(sweep: sweep_cases.SweepResults, grid: Grid, blocks: list[layout.Block
     from skewbench.analysis.report import report  # Matplotlib is slow to load, and tables do not need it
 
     report.write(sweep, grid, blocks, folder)
+    if folder.is_relative_to(Path.cwd()):
+        folder = folder.relative_to(Path.cwd())
     lines = [
-        f"report:  {paths.relative(folder / 'report.html')}",
-        f"figures: {paths.relative(folder / 'figures')}/ (PDF, SVG, PNG)",
-        f"numbers: {paths.relative(folder / 'evaluations.csv')}",
+        f"report:  {folder / 'report.html'}",
+        f"figures: {folder / 'figures'}/ (PDF, SVG, PNG)",
+        f"numbers: {folder / 'evaluations.csv'}",
     ]
     if sweep.next:
         lines.append(f"next:    {sweep.next}")
