@@ -67,6 +67,8 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     runner = Runner(Settings(ranks=ranks))
     again = train_again(runner, original, overrides)
     if again is None:
+        if runner.failures and "file:" in original.case:
+            say("A stored run names a file of your own without its folder. Add that, as in --set skew=file:PATH.")
         sys.exit(runner.finish() or 1)
     layout.show(comparison(original, again))
     differences = stored.differences(original, again)

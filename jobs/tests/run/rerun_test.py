@@ -28,6 +28,18 @@ def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
     assert "DIFFERENT BITS in digest, loss_of_average" in changed
 
 
+def test_a_file_of_the_user_is_asked_for(cli, tmp_path, monkeypatch):
+    (tmp_path / "graphs").mkdir()
+    (tmp_path / "graphs/edges.txt").write_text("0 1\n")
+    graph = "file:graphs/edges.txt"
+    cli("train", "--ranks", 1, "--dataset", "quadratics", "--workers", 2, "--topology", graph, "--out", "mine.h5")
+    run = read_run(tmp_path / "mine.h5")
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "results/stored")
+    stored.add("mine", run)
+    assert "without its folder" in cli("rerun", run.id, code=1).stdout
+    assert "SAME BITS" in cli("rerun", run.id, "--set", f"topology={graph}").stdout
+
+
 def test_an_id_must_name_one_run():
     with pytest.raises(Error, match="IDs begin with 'a'"):
         rerun.find("a")
