@@ -266,7 +266,8 @@ def test_the_other_items_have_their_cases(number, count, tmp_path, monkeypatch):
         pytest.skip(item.missing_data())
     configs = committed_configs(number)
     assert len({frozenset(config.items()) for config in configs}) == count
-    assert costs.Costs().estimate(configs).seconds > 0
+    networks = [config for config in configs if config["model"] != "quadratics"]  # these have no estimate
+    assert not networks or costs.Costs().estimate(networks).seconds > 0
 
 
 def test_figure_4_has_two_runs_in_the_authors_set_up(tmp_path, monkeypatch):
