@@ -38,6 +38,7 @@ class Page(html.parser.HTMLParser):
 def runs(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "BUILD", tmp_path / "absent")  # no driver calls the examples outdated
     monkeypatch.setattr(paths, "WORK", tmp_path)
+    monkeypatch.chdir(tmp_path)  # printed paths start at the current folder
     return ExampleSweep(tmp_path / "s")
 
 
