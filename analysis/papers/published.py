@@ -242,16 +242,17 @@ def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[Sweep
     files = []
     for sweep, section in sections.items():
         content = _sweep_content(table, sweep, section)
-        files.append(SweepFile(content, rates_path=_rates_path(sweep), path=f"jobs/papers/{name}.toml"))
+        files.append(_with_rates(SweepFile(content, path=f"jobs/papers/{name}.toml")))
     return files
 
 
-def _rates_path(sweep: str) -> Path:
+def _with_rates(file: SweepFile) -> SweepFile:
     """An installed suite may be read-only, so the rates that it does not bring go to the user's folder."""
-    path = TABLES / f"{sweep}.rates.toml"
-    if paths.IN_CLONE or path.exists():
-        return path
-    return paths.WORK / path.name
+    file.rates_path = TABLES / f"{file.name}.rates.toml"
+    if not paths.IN_CLONE:
+        file.shipped_rates = file.tuned()
+        file.rates_path = paths.WORK / file.rates_path.name
+    return file
 
 
 def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:

@@ -68,6 +68,7 @@ class SweepFile:
     ):
         self.content = content
         self.rates_path = rates_path
+        self.shipped_rates: dict[str, float] = {}  # those of an installed suite, whose own files may be read-only
         self.path = path or content.get("name", "the sweep")
         _check_structure(content, self.path)
         self.name = content["name"]
@@ -83,6 +84,7 @@ class SweepFile:
         """Returns a copy with more texts "OPTION=VALUE"."""
         copy = SweepFile(self.content, self.rates_path, overrides, self.path)
         copy.overrides = self.overrides | copy.overrides
+        copy.shipped_rates = self.shipped_rates
         return copy
 
     def rate_key(self, choice: dict) -> str | None:
@@ -103,8 +105,8 @@ class SweepFile:
     def tuned(self) -> dict[str, float]:
         """Returns {key: learning rate} from the rates file."""
         if self.rates_path and self.rates_path.exists():
-            return read_toml(self.rates_path)
-        return {}
+            return self.shipped_rates | read_toml(self.rates_path)
+        return self.shipped_rates
 
     def untuned(self) -> dict[str, dict]:
         """Returns those of rate_keys() that the rates file lacks."""

@@ -206,4 +206,8 @@ def test_an_installed_suite_keeps_new_rates_outside_itself(tmp_path, monkeypatch
     monkeypatch.setattr(paths, "IN_CLONE", False)
     monkeypatch.setattr(paths, "WORK", tmp_path)
     assert published.sweep_files("relaysum-table2")[0].rates_path == tmp_path / "relaysum-table2.rates.toml"
-    assert published.sweep_files("relaysum-figure2")[0].tuned()
+    partly_tuned = published.sweep_files("relaysum-appendix-quadratics")[0].with_overrides([])
+    shipped = dict(partly_tuned.tuned())
+    assert shipped and partly_tuned.rates_path.parent == tmp_path
+    partly_tuned.rates_path.write_text('"algorithm=mine" = 0.5\n')
+    assert partly_tuned.tuned() == shipped | {"algorithm=mine": 0.5}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
+import tempfile
 from pathlib import Path
 
 import click
@@ -14,7 +16,6 @@ from skewbench.analysis.runs.results_file import Run
 from skewbench.analysis.runs.stored import StoredRun
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.jobs.commands import shared
-from skewbench.jobs.run import launch
 from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Settings, Task
 
@@ -31,11 +32,14 @@ def find(prefix: str) -> StoredRun:
 
 
 def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
-    """Returns the new run, or None if it failed or was stopped. Its files last as long as this process."""
+    """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
     content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
     (case,) = SweepFile(content, overrides=overrides).sweep().cases
     case.label = original.id
-    outcomes = runner.run([Task(case, Path(launch.process_folder()))])
+    folder = Path(tempfile.mkdtemp(prefix="skewbench_rerun_"))
+    outcomes = runner.run([Task(case, folder)])
+    if not runner.failures:
+        shutil.rmtree(folder)
     return outcomes[0].run if outcomes and outcomes[0].finished else None
 
 

@@ -17,7 +17,16 @@ from skewbench.jobs.run.runner import Runner, Settings
 from skewbench.jobs.run.tune import first_trials
 
 
-@click.group()
+class SweepCommands(click.Group):
+    """Reminds of the verb if a file comes first. Click would take an absolute path for an option, and exit with 0."""
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
+        if args[0].endswith(".toml"):
+            ctx.fail(f"The verb is missing, as in `skewbench sweep run {args[0]}`.")
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=SweepCommands)
 def command() -> None:
     """Run a grid of cases, here or through Slurm.
 

@@ -301,3 +301,7 @@ def test_a_character_that_the_locale_lacks_does_not_stop_the_runner(work):
     (work.bin / "train").write_text(TRAIN.replace("ran away", r"ran $(printf '\303\244')way"))
     work.environment["PYTHONIOENCODING"] = "ascii"
     assert "1 FAILED, 1 PASSED" in work.sweep("run", code=1)
+
+
+def test_a_file_without_a_verb_is_an_error(cli, tmp_path):
+    assert "skewbench sweep run" in cli("sweep", tmp_path / "mine.toml", code=2).stderr
