@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import hashlib
 import os
 import zlib
+from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
@@ -94,35 +96,45 @@ def write_at(descriptor: int, data: bytes, offset: int) -> None:
         offset += written
 
 
-def resume(path: Path, folder: ImageFolder, sides: tuple[int, int], keys: list[int]) -> PartialFile:
-    """Opens or creates the file for training and test images with these sides, and locks it.
+@contextlib.contextmanager
+def resume(path: Path, folder: ImageFolder, sides: tuple[int, int], keys: list[int]) -> Iterator[PartialFile]:
+    """Opens or creates the file for training and test images with these sides, and locks it until the block ends.
 
     If images were added or removed, the finished ones are copied to a file that replaces it.
     """
-    file = _open_locked(path)
     layout = f"{digest(*sides, folder.train, folder.test):016x}"
-    finished = {}  # {key: number in the earlier file}
-    if path.stat().st_size:
-        try:
-            earlier = PartialFile(file)
-        except (OSError, KeyError):
-            raise Error(f"{path} cannot be resumed: remove it to start again") from None
-        if earlier.layout == layout:
-            return earlier
-        finished = {key: number for number, key in enumerate(earlier.keys.tolist()) if key}
+    with _open_locked(path) as file:
+        earlier = _read_earlier(file, path)
+        if earlier and earlier.layout == layout:
+            yield earlier
+            return
+        finished = {}  # {key: number in the earlier file}
+        if earlier:
+            finished = {key: number for number, key in enumerate(earlier.keys.tolist()) if key}
         if finished and finished.keys().isdisjoint(keys):
             raise Error(f"{path} was started with other images or sizes: remove it to start again")
-    replacement = path.with_suffix(".rebuild")
+        replacement = path.with_suffix(".rebuild")
+        with _open_locked(replacement) as rebuilt:
+            try:
+                partial = _create(rebuilt, folder, sides, layout)
+                kept = {number: key for number, key in enumerate(keys) if key in finished}
+                for number, key in kept.items():
+                    write_at(partial.descriptor, earlier.read(finished[key]), partial.slot(number).offset)
+                partial.commit(kept)
+                replacement.replace(path)
+            finally:
+                replacement.unlink(missing_ok=True)
+            file.close()  # frees the space of the replaced file
+            yield partial
+
+
+def _read_earlier(file: BinaryIO, path: Path) -> PartialFile | None:
+    if not path.stat().st_size:
+        return None
     try:
-        partial = _create(_open_locked(replacement), folder, sides, layout)
-        kept = {number: key for number, key in enumerate(keys) if key in finished}
-        for number, key in kept.items():
-            write_at(partial.descriptor, earlier.read(finished[key]), partial.slot(number).offset)
-        partial.commit(kept)
-        replacement.replace(path)
-    finally:
-        replacement.unlink(missing_ok=True)
-    return partial
+        return PartialFile(file)
+    except (OSError, KeyError):
+        raise Error(f"{path} cannot be resumed: remove it to start again") from None
 
 
 def _create(file: BinaryIO, folder: ImageFolder, sides: tuple[int, int], layout: str) -> PartialFile:

@@ -59,21 +59,21 @@ def prepare(conversion: Conversion) -> None:
     print(*folder.summary(), sep="\n", flush=True)
     keys = _source_keys(folder, conversion)
     path = Path(f"{out}.partial")
-    partial = resume(path, folder, (conversion.resize, conversion.size), keys)
-    try:
-        unreadable = _fill(partial, folder.train + folder.test, keys, conversion)
-    except (MemoryError, concurrent.futures.BrokenExecutor):
-        raise Error(
-            f"a process was killed or ran out of memory with --threads {conversion.threads}; "
-            "the same command resumes, with any --threads"
-        ) from None
-    if unreadable and not conversion.grey:
-        raise Error(
-            f"{unreadable} of {len(keys)} images cannot be read: replace or remove them or add --grey, then resume"
-        )
-    partial.finish()
-    _require_absent(out)
-    path.rename(out)
+    with resume(path, folder, (conversion.resize, conversion.size), keys) as partial:
+        try:
+            unreadable = _fill(partial, folder.train + folder.test, keys, conversion)
+        except (MemoryError, concurrent.futures.BrokenExecutor):
+            raise Error(
+                f"a process was killed or ran out of memory with --threads {conversion.threads}; "
+                "the same command resumes, with any --threads"
+            ) from None
+        if unreadable and not conversion.grey:
+            raise Error(
+                f"{unreadable} of {len(keys)} images cannot be read: replace or remove them or add --grey, then resume"
+            )
+        partial.finish()
+        _require_absent(out)
+        path.rename(out)
 
 
 def _require_absent(path: Path) -> None:

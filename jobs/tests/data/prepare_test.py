@@ -318,9 +318,12 @@ def test_malformed_archives_are_rejected(changes, message):
 
 
 def test_pickled_missing_and_damaged_archives_are_rejected(capsys):
+    errors = []  # their tracebacks keep the files alive, which must be unlocked all the same
+
     def assert_rejected(message):
-        with pytest.raises(Error, match=message):
+        with pytest.raises(Error, match=message) as error:
             convert(32)
+        errors.append(error)
 
     IMAGES.mkdir()
     (IMAGES / "train_data_batch_1").touch()
