@@ -23,7 +23,8 @@ from skewbench.paths import BUILD
 
 IS_FULL = os.environ.get("SKEWBENCH_TEST_FULL") == "1"
 CASE = {**SMALL, "epochs": "75", "eval-every": "0.25", "eval-samples": "8"}  # 300 steps with an evaluation after each
-OFTEN = {**CASE, "checkpoint-every": "0.0002"}
+# If Open MPI 5's launcher is killed during start-up, a rank can stay in MPI_Init. Only the watchdog then ends it.
+OFTEN = {**CASE, "checkpoint-every": "0.0002", "patience": "30"}
 ON_REQUEST = {**CASE, "checkpoint-every": "0"}
 IGNORING_XFSZ = (
     "sh",
