@@ -9,7 +9,6 @@
 #include <memory>
 #include <numeric>
 #include <optional>
-#include <set>
 #include <span>
 
 #include "bench/harness/environment.h"
@@ -18,6 +17,7 @@
 #include "bench/train/results/build_hash.h"
 #include "bench/train/results/progress.h"
 #include "bench/train/results/result_file.h"
+#include "bench/train/results/topology_facts.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/python_task.h"
@@ -31,54 +31,6 @@ namespace skewbench::train {
 namespace {
 
 constexpr int64_t kStepsBetweenChecks = 25;  // interval of the collective check for non-finite losses
-
-/// Returns the diameter of the union of all graphs in a period.
-std::optional<int> diameter_of_period(const topology::Topology& topology, int lane) {
-  if (topology.period == 1) return topology.graph(0, lane).diameter();
-  std::set<topology::Edge> edges;
-  for (int phase = 0; phase < topology.period; ++phase) {
-    const auto& more = topology.graph(phase, lane).edges();
-    edges.insert(more.begin(), more.end());
-  }
-  return topology::Graph(topology.workers, {edges.begin(), edges.end()}).diameter();
-}
-
-TextPairs describe_topology(const topology::Topology& topology) {
-  const auto format = [](const auto& value) { return fmt::format("{}", value); };
-  const auto resolved = [](double value) { return std::isnan(value) ? "not resolved" : fmt::format("{:.6g}", value); };
-  int diameter = 0, degree = 0;
-  bool has_diameter = true;
-  for (int lane = 0; lane < topology.lanes; ++lane) {
-    const std::optional<int> hops = diameter_of_period(topology, lane);
-    diameter = std::max(diameter, hops.value_or(0));
-    has_diameter &= hops.has_value();
-  }
-  for (const topology::Graph& graph : topology.graphs) degree = std::max(degree, graph.max_degree());
-  std::string gap = "no weights", smallest = gap;
-  if (topology.has_weights()) {
-    const topology::Spectrum spectrum = topology::spectrum(topology);
-    gap = resolved(spectrum.gap());
-    smallest = spectrum.is_symmetric ? resolved(spectrum.smallest) : "none";
-  }
-  return {{"name", topology.name},
-          {"workers", format(topology.workers)},
-          {"period", format(topology.period)},
-          {"lanes", format(topology.lanes)},
-          {"diameter", has_diameter ? format(diameter) : "not resolved"},
-          {"max_degree", format(degree)},
-          {"spectral_gap", gap},
-          {"smallest_eigenvalue", smallest}};
-}
-
-/// Returns rows of phase, lane, from and to. The name `complete` says everything about that graph, so it gets none.
-std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology) {
-  std::vector<std::array<int32_t, 4>> rows;
-  if (topology.name == "complete") return rows;
-  for (int phase = 0; phase < topology.period; ++phase)
-    for (int lane = 0; lane < topology.lanes; ++lane)
-      for (const topology::Edge& edge : topology.graph(phase, lane).edges()) rows.push_back({phase, lane, edge.from, edge.to});
-  return rows;
-}
 
 /// Lists the operations for which `--kernels vendor` fell back to hand-written kernels, with the reasons. May be empty.
 std::string describe_fallbacks(const device::Queue& queue) {
