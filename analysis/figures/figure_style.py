@@ -85,6 +85,7 @@ COLOURS = {
     "scadles": "#a84ed2",
     "data_quantization": "#007e00",
     "splitnn": "#7e78c0",
+    "no_communication": "#a08a6c",
 }
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"

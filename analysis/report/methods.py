@@ -20,6 +20,7 @@ NAMES = {
     "fedavg": "FedAvg",
     "gaia": "Gaia",
     "gradient_tracking": "Gradient tracking",
+    "no_communication": "No communication",
     "qg_dsgdm_n": "QG-DSGDm-N",
     "qg_gutm": "QG-GUTm",
     "relaysgd": "RelaySGD",
@@ -52,7 +53,7 @@ def label(grid: Grid, row: Row) -> str:
 
 def _is_telling(grid: Grid, row: Row, option: str) -> bool:
     value = row.options[option]
-    if not value or (option, value) in (("codec", "none"), ("topology", "complete")):
+    if not value or (option, value) in (("codec", "none"), ("topology", "complete"), ("topology", "none")):
         return False
     if option == "topology":
         return True

@@ -189,6 +189,11 @@ def _row_options(cases: list[Outcome]) -> list[str]:
     for case in cases:
         for name, value in case.options.items():
             values[name].add(value)
+    # A run from before an option existed differs from every case whose string names that option.
+    for name in values:
+        is_named = any(f"/{name}=" in case.case for case in cases)
+        if is_named and any(case.run is not None and name not in case.options for case in cases):
+            values[name].add("")
     ignored = {*MAIN_OPTIONS, *NOT_PART_OF_A_CASE, "skew", "seed", "task"}  # `model` names the task too
     options = [*MAIN_OPTIONS, *sorted(name for name in values.keys() - ignored if len(values[name]) > 1)]
 

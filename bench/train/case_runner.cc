@@ -92,7 +92,7 @@ class TypedCaseRunner : public CaseRunner {
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
       REQUIRE(ctx_.epoch_after(1) <= 1, "{} workers with batches of {} need {} samples per step, but the training set has {}",
               settings_.workers, settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
-      steps_ = std::llround(steps_in(settings_.epochs));
+      steps_ = trainer_.planned_steps();
       REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, ctx_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
@@ -110,7 +110,7 @@ class TypedCaseRunner : public CaseRunner {
     progress_->headline(summary());
     if (settings_.preflight) progress_->headline("preflight: " + preflight_);
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
-    evaluations_ = evaluation_steps(steps_in(settings_.eval_every), steps_);
+    evaluations_ = evaluation_steps(trainer_.steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress_->headline(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
@@ -158,8 +158,6 @@ class TypedCaseRunner : public CaseRunner {
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
     finish("PASSED", "", warning);
   }
-
-  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_.steps_in(duration.count); }
 
   /// Returns whether the evaluation after this step meets --stop-at. A resumed run may already have later rows.
   bool has_reached_target(int64_t step) const {

@@ -35,7 +35,7 @@ TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
   for (const char* workers : {"1", "2"}) {
     if (exchange::test_communicator()->size() > std::stoi(workers)) continue;
     for (const char* topology :
-         {"ring", "chain", "star", "complete", "binary_tree", "double_binary_trees", "exponential", "exponential_one_peer"}) {
+         {"ring", "chain", "star", "complete", "binary_tree", "double_binary_trees", "exponential", "exponential_one_peer", "none"}) {
       for (const AlgorithmEntry& algorithm : algorithm_table()) {
         try {
           check_topology_of(find_algorithm(algorithm.name), topology::make_topology(topology, std::stoi(workers)));

@@ -39,7 +39,8 @@ struct Hyperparameters {
   bool is_adam = false;     ///< uses `momentum` as beta1
   bool is_adamw = false;    ///< Adam whose weight decay is not part of the gradient
   int64_t batch = 32;
-  bool mix_statistics = false;  ///< running statistics are exchanged like parameters
+  std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
+  bool mix_statistics = false;        ///< running statistics are exchanged like parameters
   bool freeze_statistics = false;
   bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
   bool reduces_by_library = false;  ///< --all-reduce library
@@ -82,6 +83,7 @@ class Context {
   Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
       : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
         sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), distance_(memory(), 1),
+        origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
         loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
@@ -162,16 +164,24 @@ class Context {
   const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
 
   /// Draws a batch, writes the gradient at `parameters` and records the training loss. For networks, see models/network.cc next.
+  /// Every gradient that the context computes is clipped by --clip-norm.
   void train(int worker, const T* parameters, T* gradient, int64_t count = 0) {
     train_on(draw(worker, count), worker, parameters, gradient);
   }
   void train_on(const Batch& batch, int worker, const T* parameters, T* gradient) {
-    train_with(worker, batch, [&](double& loss) { task_.enqueue_gradient(parameters, batch, gradient, loss); });
+    train_with(worker, batch, [&](double& loss) {
+      task_.enqueue_gradient(parameters, batch, gradient, loss);
+      clip(gradient);
+    });
   }
 
   /// Charges the work to `worker`. The samples may belong to any worker.
   double loss_and_gradient(int worker, const T* parameters, const Batch& batch, T* gradient) {
-    return compute(worker, static_cast<double>(batch.count), [&] { return task_.loss_and_gradient(parameters, batch, gradient); });
+    return compute(worker, static_cast<double>(batch.count), [&] {
+      const double loss = task_.loss_and_gradient(parameters, batch, gradient);
+      clip(gradient);
+      return loss;
+    });
   }
   /// Costs a third of a gradient on the virtual clock.
   Evaluation evaluate(int worker, const T* parameters, const Batch& batch) {
@@ -209,13 +219,14 @@ class Context {
     const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
     apply(update_of(optimizer, parameters, gradient, out, first, second));
   }
-  /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch.
+  /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch, unless it clips.
   void train_and_step(int worker, const sgd::Options& optimizer, T* out, Moment first, Moment second = {}) {
     const Batch& batch = draw(worker);
     const sgd::BasicStep<T> update = update_of(optimizer, x(worker), gradient(), out, first, second);
     train_with(worker, batch, [&](double& loss) {
-      if (task_.enqueue_step(batch, gradient(), update, loss)) return;
+      if (!hyper_.clip_norm && task_.enqueue_step(batch, gradient(), update, loss)) return;
       task_.enqueue_gradient(update.x, batch, gradient(), loss);
+      clip(gradient());
       apply(update);
     });
   }
@@ -332,6 +343,13 @@ class Context {
     if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
   }
 
+  /// The rule of torch.nn.utils.clip_grad_norm_, over the parameters. Synchronises with the device. A gradient that is not finite stays so.
+  void clip(T* gradient) {
+    if (!hyper_.clip_norm) return;
+    const double factor = *hyper_.clip_norm / (distance(gradient, origin_.data()) + 1e-6);
+    if (factor > 0 && factor < 1) combine_parameters({{factor, gradient}}, gradient);
+  }
+
   sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first, Moment second) const {
     return {sgd_layout_.table(), optimizer, from, gradient, first.values, out, first.is_stored, second.values, second.is_stored};
   }
@@ -379,6 +397,7 @@ class Context {
   Buffer<T> initial_;
   std::vector<Buffer<T>> gradients_;  // [stream]
   Buffer<double> distance_;
+  Buffer<T> origin_;                 // zeros; empty without --clip-norm
   std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
   int loss_sum_;
   double* const rates_;  // learning rates of this step and the previous one

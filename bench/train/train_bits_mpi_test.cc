@@ -18,7 +18,7 @@ void expect_same_bits(const std::string& case_string) {
   const Outcome got = train(settings, data, world), want = train(settings, data, exchange::Communicator(MPI_COMM_SELF));
   expect_same_outcome(got, want);
   EXPECT_GT(want.full.consensus_distance, settings.options.text("algorithm") == "d_psgd" ? 1e-6 : -1);
-  const bool is_complete = find_algorithm(settings.options.text("algorithm")).entry.runs_on == complete_graph;
+  const auto runs_on = find_algorithm(settings.options.text("algorithm")).entry.runs_on;
   EXPECT_EQ(got.subset.consensus_distance, want.subset.consensus_distance);
   EXPECT_EQ(got.full.consensus_distance, want.full.consensus_distance);
   EXPECT_EQ(got.subset.evaluated_samples, settings.eval_samples);
@@ -26,7 +26,7 @@ void expect_same_bits(const std::string& case_string) {
   int64_t wire = 0;
   for (std::size_t i = 0; i < want.wire.size(); ++i) {
     EXPECT_EQ(want.wire[i], 0) << "a single rank sends no wire bytes";
-    EXPECT_TRUE(want.payload[i] > 0 || is_complete) << "fedavg's first average may come later";
+    EXPECT_TRUE((want.payload[i] > 0) == (runs_on != no_edges) || runs_on == complete_graph) << "fedavg's first average may come later";
     wire += got.wire[i];
   }
   EXPECT_EQ(wire > 0, world.size() > 1 && want.payload[0] > 0);
@@ -36,13 +36,15 @@ void expect_same_bits(const std::string& case_string) {
 void expect_same_bits_of(const std::string& model, const std::string& options = "", bool with_variations = false) {
   for (const AlgorithmEntry& entry : algorithm_table())
     for (const auto& [algorithm, own] : with_variations ? cases_to_try(entry) : std::vector<Tried>{{entry.name, ""}})
-      expect_same_bits(fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}", model,
-                                   entry.tested_on, algorithm, options, own,
-                                   with_variations && entry.tolerates_message_loss ? "/drop=0.2" : ""));
+      if (!rejects(algorithm, options))
+        expect_same_bits(fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}", model,
+                                     entry.tested_on, algorithm, options, own,
+                                     with_variations && entry.tolerates_message_loss ? "/drop=0.2" : ""));
 }
 
 TEST(TrainBits, GroupNorm) { expect_same_bits_of("synthetic:12x12x2,3,84,40/lenet/group"); }
 TEST(TrainBits, EveryParameter) { expect_same_bits_of("synthetic:6x6x1,3,84,40/logistic/none", "", /*with_variations=*/true); }
+TEST(TrainBits, WithClipping) { expect_same_bits_of("synthetic:6x6x1,3,84,40/logistic/none", "/clip-norm=0.5"); }
 TEST(TrainBits, OnStreams) {
   const std::string model = "synthetic:6x6x1,3,84,40/logistic/none", rates = "/stream=uniform:8:40";
   expect_same_bits_of(model, rates);

@@ -37,6 +37,7 @@ TEST(TrainCuda, MatchesTheHostWithReferenceGradients) {
   for (const std::string& algorithm : algorithms())
     for (const char* options : {"", "/momentum=0.9/running-stats=mixed"}) {
       if (algorithm.ends_with("splitnn")) continue;  // it needs the network on the device
+      if (algorithm.ends_with("no_communication") && *options) continue;
       const std::string model = *options ? "synthetic:12x12x1,3,60,20/lenet/batch" : "synthetic:6x6x1,3,60,20/mlp/none";
       SCOPED_TRACE(algorithm + options);
       const Outcome host = run(case_of(model, algorithm, std::string(options) + "/kernels=ref"), world);
@@ -58,6 +59,14 @@ TEST(TrainCuda, EveryVariationMatchesTheHost) {
       const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none", entry.tested_on + "/n5/iid/" + variation, "/kernels=ref");
       expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
     }
+}
+
+TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {
+  NEEDS_DEVICE();
+  const std::string text = case_of("synthetic:6x6x1,3,60,20/logistic/none", "none/n5/iid/no_communication",
+                                   "/clip-norm=0.01/device=cuda/momentum=0/weight-decay=0");
+  const Outcome got = train(parse_case(text), *exchange::test_communicator(), {.steps = 2, .evaluate = false});
+  for (std::size_t k = 0; k < got.x.size(); ++k) EXPECT_NEAR(l2_distance(got.x[k], got.initial[k]), 0.05 * 0.01, 1e-6);  // rates 0, 0.05
 }
 
 TEST(TrainCuda, CodecsMatchTheHost) {

@@ -110,7 +110,7 @@ template <class T>
 void Trainer<T>::begin_step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->epoch_after(1)));
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->epoch_after(1), planned_steps()));
   ++steps;
 }
 

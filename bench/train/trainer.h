@@ -21,6 +21,10 @@ class Trainer {
   void begin_step(double epoch);
   void step(double epoch) { begin_step(epoch), algorithm_->step(); }
 
+  /// Not rounded.
+  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_->steps_in(duration.count); }
+  int64_t planned_steps() const { return std::llround(steps_in(settings_.epochs)); }  ///< of --epochs
+
   Context<T>& context() { return *ctx_; }
   Algorithm& algorithm() const { return *algorithm_; }
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host

@@ -35,6 +35,13 @@ std::vector<Circulant> exponential_one_peer(int workers);
 /// product of the at most 2 log_B n + 2 phases is 1/n everywhere. Throws for B < 2 or more than kMostWorkers.
 std::vector<MixingMatrix> base_graph(int workers, const std::string& argument);
 
+/// A connected simple graph in which all workers have the same number of neighbours, drawn nearly uniformly. `argument` is DEGREE or
+/// DEGREE:SEED. Throws if there is no such graph.
+Graph random_regular(int workers, const std::string& argument);
+
+/// Adds the default seed to the name of a random graph: "random_regular:3" -> "random_regular:3:1". Other names are unchanged.
+std::string with_explicit_seed(const std::string& name);
+
 /// 18 women and the 14 events that they attended (Davis, Gardner and Gardner, "Deep South", 1941): 32 workers, women
 /// first, in the order of networkx.davis_southern_women_graph().
 Graph social_network(int workers);

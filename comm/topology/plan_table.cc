@@ -131,7 +131,8 @@ void print_plans(const std::string& name, const PlanOptions& options) {
   for (const Named& each : list_topologies()) {
     const std::string family = each.name.substr(0, each.name.find_first_of("[:"));
     const bool is_named = split_argument(name).name == family;
-    if (each.name.find(":PATH") != std::string::npos && !is_named) continue;
+    const bool needs_argument = each.name.starts_with(family + ":");
+    if ((needs_argument && !is_named) || family == "none") continue;
     const std::optional<Outline> topology = outline_if_any(is_named ? name : family, workers);
     if (!topology) {
       missing += (missing.empty() ? "" : ", ") + family;

@@ -44,10 +44,13 @@ const Family kFamilies[] = {
        return Graphs(phases.begin(), phases.end());
      }},
     {"base", "[:B]", "Exact mean for any size at degree < B (default 2)", 1, nullptr, base_graph},
+    {"random_regular", ":DEGREE[:SEED]", "A random connected graph; SEED is 1 by default", 1,
+     [](int n, const std::string& argument) { return Graphs{random_regular(n, argument)}; }},
     {"social_network", "", "Davis southern women network: 18 women, 14 events", 1,
      [](int n, const std::string&) { return Graphs{social_network(n)}; }},
     {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
      [](int n, const std::string& root) { return Graphs{social_network_tree(n, root)}; }},
+    {"none", "", "No links, for the algorithm no_communication", 1, [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
     {"file", ":PATH", "Edge list: 'i j' per line, may begin with 'directed'", 1,
      [](int n, const std::string& path) { return Graphs{read_edge_list(path, n)}; }},
 };

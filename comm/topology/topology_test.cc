@@ -98,8 +98,32 @@ TEST(Graph, DiameterOfManyWorkers) {
 
 TEST(Topology, EveryNameHasOneSentence) {
   const auto list = list_topologies();
-  EXPECT_EQ(list.size(), 13u);
+  EXPECT_EQ(list.size(), 15u);
   for (const Named& each : list) EXPECT_FALSE(each.sentence.empty()) << each.name;
+}
+
+TEST(Topology, RandomRegularGraphsExistForEveryFeasibleDegree) {
+  for (int n = 1; n <= 20; ++n)
+    for (int degree = -1; degree <= n; ++degree) {
+      const std::string name = fmt::format("random_regular:{}:{}", degree, n);
+      SCOPED_TRACE(name);
+      if (degree >= n || degree * n % 2 != 0 || degree < std::min(2, n - 1)) {
+        EXPECT_REJECTED(graph_of(name, n), "degree");
+        continue;
+      }
+      const Graph graph = graph_of(name, n);  // a Graph has no loops or double edges
+      EXPECT_TRUE(graph.is_connected() && graph.is_symmetric() && graph.min_degree() == degree && graph.max_degree() == degree);
+    }
+}
+
+TEST(Topology, RandomRegularGraphsFollowTheirSeedAndExpand) {
+  EXPECT_EQ(graph_of("random_regular:3", 16).edges(), graph_of("random_regular:3:1", 16).edges());
+  EXPECT_NE(graph_of("random_regular:3:2", 16).edges(), graph_of("random_regular:3:1", 16).edges());
+  // The second eigenvalue of the adjacency matrix tends to 2 sqrt(degree - 1) (Friedman 2008).
+  EXPECT_NEAR(spectrum(make_topology("random_regular:4", 1024)).second, (1 + 2 * std::sqrt(3.0)) / 5, 0.01);
+  int bipartite = 0;  // 10 of the 70 cubic graphs on six workers; the others are prisms
+  for (int seed = 0; seed < 700; ++seed) bipartite += spectrum(make_topology(fmt::format("random_regular:3:{}", seed), 6)).smallest < -0.49;
+  EXPECT_NEAR(bipartite, 100, 30);
 }
 
 TEST(Topology, StaticOnesAreConnectedAndTreesAreTrees) {

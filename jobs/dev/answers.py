@@ -24,12 +24,15 @@ from skewbench.paths import ROOT, program
 RESULTS = ROOT / "results"
 STEPS = 20
 COMMON = {"lr": "0.05", "weight-decay": "0"}
-SHORT_PERIOD = "4"  # replaces the default of every parameter called `every`
+SHORT_PERIOD = "4"  # replaces the default of every parameter called `every`, unless it is 1
 # Further cases, and replacements for those whose defaults would leave a part of the rule unused.
 CASES = {
     "d_psgd with Adam": "d_psgd --optimizer adam --weight-decay 0.1",
     "d_psgd with AdamW": "d_psgd --optimizer adamw --weight-decay 0.1",
     "d_psgd on Base-2": "d_psgd --topology base",
+    "d_psgd with clipping": "d_psgd --clip-norm 1 --weight-decay 0.1",
+    "d_psgd with cosine": "d_psgd --lr-schedule warmup:4,cosine",
+    "d_psgd with local steps": "d_psgd:every=3 --topology exponential_one_peer",
     "dgc": "dgc --lr 0.01",  # it sums the updates, as gaia does
     "dgc official": "dgc:form=official,share=0.3 --weight-decay 0.1",
     "diloco": "diloco --optimizer adamw --weight-decay 0.1",
@@ -160,7 +163,7 @@ def run_case(problem: dict, case: str) -> Answer | None:
     algorithm, _, pairs = specification.partition(":")
     given = dict(pair.split("=") for pair in pairs.split(",") if pair)
     parameters = parameter_defaults(algorithm, given)
-    if "every" in parameters and "epochs" not in given:
+    if parameters.get("every", "1") != "1" and "epochs" not in given:
         given["every"] = SHORT_PERIOD
     parameters.update(given)
 

@@ -20,7 +20,7 @@ class Algorithm {
   virtual ~Algorithm() = default;
   /// One step of every local worker: ctx.x(i) at step t -> ctx.x(i) at step t + 1.
   virtual void step() = 0;
-  /// For algorithms that average all models periodically: the steps since the last average. A run that ends between two warns.
+  /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
 };
 
@@ -31,6 +31,10 @@ void complete_graph(const topology::Topology&);
 void trees(const topology::Topology&);
 void star(const topology::Topology&);      ///< centred on worker 0
 void one_lane(const topology::Topology&);  ///< vectors are not split over several graphs
+void no_edges(const topology::Topology&);  ///< the topology `none`, which all other algorithms reject
+
+/// The parameter of gossip algorithms that allow local steps. The round of gossip follows the last step of each period.
+inline Parameter gossip_period() { return {"every", "1", "1 ..", "steps between two rounds of gossip"}; }
 
 /// The effect of --codec on an algorithm's messages.
 enum class Codecs {

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <memory>
 
+#include "bench/train/algorithms/formula_problem.h"
 #include "bench/train/algorithms/formulas.h"
 #include "bench/train/algorithms/variations.h"
 #include "bench/train/short_run.h"
@@ -15,126 +16,7 @@
 namespace skewbench::train {
 namespace {
 
-using formulas::Matrix, formulas::Vector, formulas::World;
-
-constexpr int kDimension = 10, kFirstTensor = 7, kStepsPerEpoch = 4;
-constexpr double kFirstStatistic = 4;
-
-struct Multipliers {
-  double lr = 1, decay = 1;
-};
-
-/// f_i(x) = 1/2 |A_i x - b_i|^2, with x split into two tensors that have separate multipliers and a gap between them. A scalar running
-/// statistic follows, whose batch value is b_i[0] of the first sample.
-class TwoTensors : public Task<double> {
- public:
-  TwoTensors(const QuadraticsData& data, Multipliers first, Multipliers second) : data_(data) {
-    layout_.add("first", TensorKind::weight, 1, kFirstTensor, first.lr, first.decay);
-    layout_.add("second", TensorKind::bias, 1, kDimension - kFirstTensor, second.lr, second.decay);
-    layout_.add("statistic", TensorKind::running_statistic, 1, 1);
-  }
-
-  static int64_t position(int k) { return k < kFirstTensor ? k : Layout::kTensorAlignment + k - kFirstTensor; }
-
-  const Layout& layout() const override { return layout_; }
-  double flops_per_sample() const override { return 0; }
-  bool has_classes() const override { return false; }
-  void initial_parameters(uint64_t, double* parameters) const override {
-    std::fill(parameters, parameters + layout_.size(), 0.0);
-    for (int k = 0; k < kDimension; ++k) parameters[position(k)] = data_.x0[static_cast<std::size_t>(k)];
-    parameters[layout_.statistics_begin()] = kFirstStatistic;
-  }
-  double loss_and_gradient(const double* x, const Batch& batch, double* gradient) override {
-    std::fill(gradient, gradient + layout_.size(), 0.0);
-    const auto* a = reinterpret_cast<const double*>(batch.samples);
-    gradient[layout_.statistics_begin()] = a[kDimension * kDimension];
-    double loss = 0;
-    for (int64_t i = 0; i < batch.count; ++i, a += kDimension * (kDimension + 1))
-      for (int r = 0; r < kDimension; ++r) {
-        double residual = -a[kDimension * kDimension + r];
-        for (int c = 0; c < kDimension; ++c) residual += a[r * kDimension + c] * x[position(c)];
-        for (int c = 0; c < kDimension; ++c) gradient[position(c)] += a[r * kDimension + c] * residual / static_cast<double>(batch.count);
-        loss += residual * residual / 2 / static_cast<double>(batch.count);
-      }
-    return loss;
-  }
-  Evaluation evaluate(const double* x, const Batch& batch) override {  // a worker has one sample, so the batch repeats it
-    std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
-    const auto count = static_cast<double>(batch.count);
-    return {count * loss_and_gradient(x, batch, ignored.data()), 0, count};
-  }
-
- private:
-  const QuadraticsData& data_;
-  Layout layout_;
-};
-
-/// A case on random quadratics whose optima differ between workers.
-struct Problem {
-  explicit Problem(const std::string& case_text, double start = 0, Multipliers first = {}, Multipliers second = {})
-      : settings(parse_case(case_text)), data(random_quadratics(settings.workers, kDimension, 1, 10, 5)),
-        task((place_start(start), std::make_shared<TwoTensors>(data, first, second))),
-        world{.settings = settings,
-              .data = data,
-              .lr_multiplier = {},
-              .decay_multiplier = {},
-              .position = {},
-              .x = Matrix(static_cast<std::size_t>(settings.workers), kDimension),
-              .x0 = {}} {
-    for (int k = 0; k < kDimension; ++k) {
-      const Multipliers& of_tensor = k < kFirstTensor ? first : second;
-      world.lr_multiplier.push_back(of_tensor.lr);
-      world.decay_multiplier.push_back(of_tensor.decay);
-      world.position.push_back(TwoTensors::position(k));
-    }
-    world.x0 = world.x = world.x.each([&](auto, auto k, double) { return data.x0[k]; });
-  }
-
-  Trainer<double> make_trainer(const exchange::Communicator& communicator) {
-    dataset = quadratics_dataset(data, "quadratics", "random");
-    partitions::Partition partition;
-    for (int64_t i = 0; i < settings.workers; ++i) partition.push_back({i});
-    return {settings, dataset, partition, communicator, task};
-  }
-
-  /// Trains and returns the state vectors called `name`, one row per worker. Rows of remote workers are empty. With `of_statistic`, a row
-  /// holds the running statistic instead of the parameters.
-  Matrix run(int steps, bool of_statistic = false, int64_t* payload_of_first = nullptr, const std::string& name = "x",
-             const exchange::Communicator& communicator = *exchange::test_communicator()) {
-    Trainer<double> trainer = make_trainer(communicator);
-    for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
-    if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
-    Matrix rows(static_cast<std::size_t>(settings.workers), 0);
-    trainer.context().for_each_worker([&](int i) {
-      const double* x = Vectors<double>(trainer.context().state(), name)(i);
-      Vector& row = rows[static_cast<std::size_t>(i)];
-      if (of_statistic) row.push_back(x[task->layout().statistics_begin()]);
-      else
-        for (int k = 0; k < kDimension; ++k) row.push_back(x[TwoTensors::position(k)]);
-    });
-    return rows;
-  }
-
-  Matrix formula(const std::function<void(World&)>& rule, int steps) {
-    for (world.step = 0; world.step < steps; ++world.step) {
-      world.epoch = static_cast<double>(world.step) / kStepsPerEpoch;
-      world.lr = settings.learning_rate.at(world.epoch);
-      rule(world);
-    }
-    return world.x;
-  }
-
-  Settings settings;
-  QuadraticsData data;
-  std::shared_ptr<TwoTensors> task;
-  World world;
-  partitions::Dataset dataset;
-
- private:
-  void place_start(double start) {
-    for (int k = 0; k < kDimension; ++k) data.x0[static_cast<std::size_t>(k)] = start / (k + 1);
-  }
-};
+using formulas::kDimension, formulas::kFirstStatistic, formulas::kStepsPerEpoch, formulas::Matrix, formulas::Problem, formulas::Vector;
 
 void expect_equal(const Matrix& got, const Matrix& want) {
   double largest = 0;
@@ -174,7 +56,8 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
         expect_equal(lossy.run(20), lossy.formula(formula->second, 20));
       }
       if (workers != 5) continue;
-      for (const char* of_optimizer : {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", "/lr=0.002/optimizer=adamw", kStreams}) {
+      for (const char* of_optimizer :
+           {"/momentum-kind=heavy_ball", "/lr=0.002/optimizer=adam", "/lr=0.002/optimizer=adamw", kStreams, "/clip-norm=2"}) {
         if (rejects(algorithm, of_optimizer)) {
           EXPECT_THROW(parse_case(case_of(entry, algorithm, workers, std::string("0.03") + of_optimizer)), Error);
           continue;
@@ -213,6 +96,36 @@ TEST(Algorithms, PushSumNeedsNoDoublyStochasticWeights) {
   }
 }
 
+TEST(Algorithms, LocalStepsSkipNoGraphAndSaveTheirBytes) {  // as many steps as the graph has phases
+  for (const auto& [name, graph] : {std::pair<std::string, std::string>{"d_psgd", "exponential_one_peer"},
+                                    {"sgp", "exponential_one_peer"},
+                                    {"sgp", "star"},
+                                    {"choco", "ring"}}) {
+    AlgorithmEntry entry = find_algorithm(name).entry;
+    entry.tested_on = graph;
+    Problem problem(case_of(entry, name + ":every=3", 8, "0.03"), 3);
+    SCOPED_TRACE(problem.settings.case_string);
+    int64_t bytes = 0, bytes_of_every_step = 0;
+    expect_equal(problem.run(12, false, &bytes), problem.formula(formulas::table().at(name), 12));
+    Problem(case_of(entry, name, 8, "0.03"), 3).run(12, false, &bytes_of_every_step);
+    EXPECT_EQ(3 * bytes, bytes_of_every_step);
+    EXPECT_EQ(problem.run(4, false, nullptr, name == "d_psgd" ? "half_step" : "x"), problem.run(4)) << "--eval-point before_mixing";
+  }
+}
+
+TEST(Algorithms, ClippingHidesNoInfiniteGradient) {
+  Problem problem(case_of(find_algorithm("d_psgd").entry, "d_psgd", 5, "0/clip-norm=1"), 3);
+  std::ranges::fill(problem.data.b, INFINITY);
+  for (const Vector& row : problem.run(1)) EXPECT_TRUE(row.empty() || !std::isfinite(row[0]));
+}
+
+TEST(Algorithms, OnlyTheBaselineWithoutCommunicationHasNoTopology) {
+  const auto parse = [](const std::string& part) { return parse_case("train:quadratics/quadratics/none/" + part + "/seed1"); };
+  EXPECT_EQ(parse("ring/n4/iid/no_communication").case_string, parse("none/n4/iid/no_communication").case_string);
+  EXPECT_NE(refusal([&] { parse("star/n4/iid/no_communication"); }).find("try --topology none"), std::string::npos);
+  EXPECT_NE(refusal([&] { parse("none/n4/iid/d_psgd"); }).find("it needs links"), std::string::npos);
+}
+
 TEST_P(EveryAlgorithm, UsesOrRejectsMixingWeights) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   const std::string lazy = case_of(entry, entry.name, 8, "0/weights=lazy");
@@ -228,8 +141,10 @@ TEST_P(EveryAlgorithm, UsesOrRejectsOptimizers) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   for (const std::string& algorithm : variations(entry)) {
     const auto run = [&](const std::string& option) { return Problem(case_of(entry, algorithm, 5, "0.03/lr=0.002" + option), 3).run(9); };
-    for (const auto& [option, other] :
-         {std::pair{"/momentum-kind=heavy_ball", ""}, {"/optimizer=adam", ""}, {"/optimizer=adamw", "/optimizer=adam"}}) {
+    for (const auto& [option, other] : {std::pair{"/momentum-kind=heavy_ball", ""},
+                                        {"/optimizer=adam", ""},
+                                        {"/optimizer=adamw", "/optimizer=adam"},
+                                        {"/clip-norm=2", ""}}) {
       if (rejects(algorithm, option)) continue;
       EXPECT_FALSE(run(option) == run(other)) << algorithm << " ignores " << option + 1 << "; name it in .rejects";
     }

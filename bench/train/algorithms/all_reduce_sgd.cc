@@ -5,6 +5,8 @@
 // With --codec, g is the mean of the compressed g_i, with error feedback if the codec has it (comm/compressed). The residual excludes the
 // learning rate, as in epfml/powersgd. Algorithm 1 of EF-SGD (Karimireddy et al. 2019) includes it.
 //
+// --clip-norm clips each g_i before the mean. With PyTorch's DistributedDataParallel, clip_grad_norm_ clips the mean instead.
+//
 // epfml/relaysgd averages the parameters after local steps instead, which is the same rule in exact arithmetic.
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"

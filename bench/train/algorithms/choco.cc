@@ -4,6 +4,7 @@
 //   x_i = h_i + step (s_i - hat_i)                                        order=gossip_first: with the estimates of the previous step
 //   q_i = C(x_i - hat_i) to the neighbours;  hat_i += q_i;  s_i += sum_j w_ij q_j
 // order=compress_first: q_i = C(h_i - hat_i) and the estimates come first, x_i from them.
+// With every=H, only every H-th step gossips, and the others end with x_i = h_i.
 //
 // Koloskova, Stich, Jaggi, "Decentralized stochastic optimization and gossip algorithms with compressed communication", ICML 2019, has
 // compress_first (as recalled, not checked); both programs of epfml/ChocoSGD gossip first. Estimates start at zero in its deep-learning
@@ -27,6 +28,9 @@ struct Choco : Algorithm {
                                      ctx.layout(),   ctx.exchanged(),   ctx.hyper().seed};
   Vectors<T> hat = ctx.vectors("hat"), sum = ctx.vectors("sum_of_hats"), difference = ctx.vectors("difference", Keep::scratch);
   topology::MixingMatrix weights = ctx.exchange().topology().mixing(0), own;
+  const int64_t every = ctx.parameters().count("every");
+
+  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
 
   void gossip() {
     const double step = ctx.parameters().number("step");
@@ -42,6 +46,7 @@ struct Choco : Algorithm {
   void step() override {
     const bool gossip_first = ctx.parameters().word("order") == "gossip_first";
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
+    if (steps_since_average() > 0) return;
     if (gossip_first) gossip();
     send_differences();
     if (!gossip_first) gossip();
@@ -56,7 +61,8 @@ const Registered<Choco> choco{
      .tested_on = "ring",
      .parameters = {{"step", "0.5", "(0, 1]", "gossip step size, smaller for lossier codecs (published: 0.04 for top_k, 0.45 for sign)"},
                     {"order", "gossip_first", "gossip_first | compress_first", "order of the authors' code, or of the paper (as recalled)"},
-                    {"hats", "zero", "zero | initial", "initial value of the estimates"}},
+                    {"hats", "zero", "zero | initial", "initial value of the estimates"},
+                    gossip_period()},
      .codecs = Codecs::differences}};
 
 }  // namespace skewbench::train

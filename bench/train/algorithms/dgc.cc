@@ -11,7 +11,8 @@
 // Lin et al., ICLR 2018. quagmire follows Hsieh et al. (ICML 2020; kevinhsieh/non_iid_dml, src/server/tablet-server.cpp), with tensors
 // instead of table slices. It sums the updates, so n workers move n times as far as all_reduce_sgd. official follows
 // synxlin/deep-gradient-compression (dgc/compression.py, dgc/optim/sgd.py), with exact top-k instead of a sampled threshold. Neither clips
-// gradients in its runs. A coordinate costs 8 bytes here and 12 there, or 6 with --fp16 values.
+// gradients in its runs; --clip-norm C/sqrt(n) is the paper's local clipping to C. A coordinate costs 8 bytes here and 12 there, or 6
+// with --fp16 values.
 // Warm-up shares: quagmire 0.25, 0.0625, 0.015625, 0.004; official share^(1/6) .. share^(5/6).
 #include <array>
 #include <cmath>

@@ -121,6 +121,10 @@ struct World {
   /// The case's graph (or a named one) and its mixing weights at this step.
   Matrix graph(const std::string& name = "") const { return adjacency(name.empty() ? settings.topology.name : name, n(), step); }
   Matrix w() const { return without_losses(metropolis_hastings(graph()), step); }
+  /// For gossip with local steps: whether this step communicates, the earlier steps that did, and the mixing weights if it does.
+  bool gossips() const { return (step + 1) % parameters().count("every") == 0; }
+  int64_t round() const { return step / parameters().count("every"); }
+  Matrix w_of_round() const { return without_losses(metropolis_hastings(adjacency(settings.topology.name, n(), round())), round()); }
   Matrix mean() const { return Matrix(x0.size(), x0.size(), 1.0 / n()); }
 
   /// Returns whether --drop loses the message from j to i in a round. The two trees lose messages independently.
@@ -143,8 +147,14 @@ struct World {
     return m.each([&](auto, auto k, double v) { return v / std::max(lr * lr_multiplier[k], 1e-8); });
   }
 
-  /// g_i at `at`_i.
-  Matrix loss_gradient(const Matrix& at) const {
+  /// g_i at `at`_i, after --clip-norm.
+  Matrix loss_gradient(const Matrix& at) const { return clipped(unclipped_gradient(at)); }
+  Matrix clipped(const Matrix& g) const {
+    if (!settings.hyper.clip_norm) return g;
+    const Matrix square = squares(g) * Matrix(g[0].size(), 1, 1);
+    return g.each([&](auto i, auto, double v) { return v * std::min(1.0, *settings.hyper.clip_norm / (std::sqrt(square[i][0]) + 1e-6)); });
+  }
+  Matrix unclipped_gradient(const Matrix& at) const {
     const std::size_t d = at[0].size();
     return at.each([&](std::size_t i, std::size_t k, double) {
       double g = 0;

@@ -131,7 +131,7 @@ inline void scadles(World& all) {
     for (std::size_t i = 0, j = static_cast<std::size_t>(order[k]); i < n; ++i)
       if (i != j) samples[i][j] = std::ceil(p.number("shared") * own[j][j]);
   const Matrix count = samples * Matrix(n, 1, 1), mean = samples.each([&](auto i, auto, double value) { return value / count[i][0]; });
-  Matrix g = (1 / total) * (own * (mean * all.loss_gradient(all.x)));  // all models are equal, so row j is valid for all
+  Matrix g = (1 / total) * (own * all.clipped(mean * all.unclipped_gradient(all.x)));  // all models are equal, so row j is valid for all
 
   if (p.number("delta") > 0) {
     const bool is_code = p.word("form") == "code";
@@ -169,6 +169,7 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          const auto gossip = [&] { all.x = all.x + all.parameters().number("step") * (all.w() * hat - hat); };
          const bool gossip_first = all.parameters().word("order") == "gossip_first";
          all.x = all.x + all.update(all.gradient(all.x));
+         if (!all.gossips()) return;
          if (gossip_first) gossip();
          hat = hat + decoded(all, all.x - hat);
          if (!gossip_first) gossip();
@@ -218,11 +219,16 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          moved = moved - all.parameters().number("slow_rate") * all.times_lr(u);
          all.x = all.x0 + moved;
        }},
-      {"d_psgd", [](World& all) { all.x = all.w() * (all.x + all.update(all.gradient(all.x))); }},
+      {"d_psgd",
+       [](World& all) {
+         all.x = all.x + all.update(all.gradient(all.x));
+         if (all.gossips()) all.x = all.w_of_round() * all.x;
+       }},
       {"dgc", dgc},
       {"diloco", diloco},
       {"fedavg", fedavg},
       {"gaia", gaia},
+      {"no_communication", [](World& all) { all.x = all.x + all.update(all.gradient(all.x)); }},
       {"qg_dsgdm_n",
        [](World& all) {
          const double mu = all.parameters().number("mu");
@@ -265,11 +271,11 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          const Matrix ones(all.x.size(), all.x[0].size(), 1);
          Matrix w = surplus + ones, y = times(w, all.x) + all.update(all.gradient(all.x));
          const int64_t e = all.parameters().count("exchanges");
-         for (int64_t k = 0; k < e; ++k) {
-           const int64_t phase = all.parameters().word("offsets") == "published" ? all.step * (e + k) : all.step * e + k;
+         for (int64_t k = 0; k < e && all.gossips(); ++k) {
+           const int64_t phase = all.parameters().word("offsets") == "published" ? all.round() * (e + k) : all.round() * e + k;
            const Matrix sends = adjacency(all.settings.topology.name, all.n(), phase), receivers = Matrix(1, sends.size(), 1) * sends;
            const Matrix p = all.without_losses(
-               sends.each([&](auto i, auto j, double edge) { return (i == j ? 1 : edge) / (1 + receivers[0][j]); }), all.step * e + k);
+               sends.each([&](auto i, auto j, double edge) { return (i == j ? 1 : edge) / (1 + receivers[0][j]); }), all.round() * e + k);
            y = p * y;
            w = p * w;
          }

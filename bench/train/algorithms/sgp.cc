@@ -2,6 +2,7 @@
 //   y_i = w_i x_i + (sgd_step(x_i) - x_i)                       w_i = 1 at first
 //   y_i <- sum_j p_ij y_j,  w_i <- sum_j p_ij w_j               `exchanges` times; p_ij = 1 / (1 + receivers of j)
 //   x_i = y_i / w_i
+// With every=H, only every H-th step has the second line, and t below counts those steps.
 //
 // Assran, Loizou, Ballas, Rabbat, "Stochastic gradient push for distributed deep learning", ICML 2019, algorithm 1; epfml/relaysgd
 // algorithms.py push_sum, whose graph is exponential_one_peer: there w_i stays 1, and a lost message leaves a worker its own y_i.
@@ -21,22 +22,35 @@ struct Sgp : Algorithm {
   GossipAverage<T> push{ctx, topology::push_weights(ctx.exchange().topology())};
   Vectors<T> y = ctx.vectors("numerator", Keep::scratch);
   const int w_handle = ctx.state().declare_worker("push_weight", ScalarType::f64, 1, Location::host);
-  const int64_t exchanges = ctx.parameters().count("exchanges");
+  const int64_t exchanges = ctx.parameters().count("exchanges"), every = ctx.parameters().count("every");
   const bool as_published = ctx.parameters().word("offsets") == "published";
 
   double* w(int i) { return ctx.state().template worker<double>(w_handle, i).data(); }
 
+  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
+
   void step() override {
+    if (steps_since_average() == 0) step_and_push();
+    else ctx.for_each_worker_in_parallel([&](int i) { step_numerator(i), ctx.copy(y(i), ctx.x(i)); });
+    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
+  }
+
+  void step_numerator(int i) {
+    local.take(i, y(i));
+    ctx.combine_with_mixed_statistics({{1, y(i)}, {*w(i) - 1, ctx.x(i)}}, y(i));
+  }
+
+  /// Leaves the averaged y_i in x_i.
+  void step_and_push() {
+    const int64_t t = ctx.step() / every;
     for (int64_t k = 0; k < exchanges; ++k) {
-      const int64_t phase = as_published ? ctx.step() * (exchanges + k) : ctx.step() * exchanges + k;
+      const int64_t phase = as_published ? t * (exchanges + k) : t * exchanges + k;
       const auto prepare = [&](int i) {
-        if (k > 0) return ctx.copy(ctx.x(i), y(i), ctx.exchanged());
-        local.take(i, y(i));
-        ctx.combine_with_mixed_statistics({{1, y(i)}, {*w(i) - 1, ctx.x(i)}}, y(i));
+        if (k == 0) step_numerator(i);
+        else ctx.copy(ctx.x(i), y(i), ctx.exchanged());
       };
       push.average(prepare, {{y, ctx.x}}, phase, [&](int i) { return w(i); });
     }
-    ctx.for_each_worker([&](int i) { ctx.combine_with_mixed_statistics({{1 / *w(i), ctx.x(i)}}, ctx.x(i)); });
   }
 };
 
@@ -48,7 +62,8 @@ const Registered<Sgp> sgp{
      .tested_on = "exponential_one_peer",
      .parameters = {{"exchanges", "2", "1 | 2", "averaging rounds per step"},
                     {"offsets", "published", "intended | published",
-                     "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a misplaced bracket)"}},
+                     "order of time-varying graphs with two exchanges: consecutive, or as in the published runs (a misplaced bracket)"},
+                    gossip_period()},
      .tolerates_message_loss = true,
      .has_own_weights = true}};
 

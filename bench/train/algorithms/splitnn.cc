@@ -156,6 +156,7 @@ const Registered<SplitNN> splitnn{
      .runs_on = star,
      .tested_on = "star",
      .parameters = {{"layers", "3", "1 ..", "maximum number of layers on a worker; only one activation may cross the cut"}},
+     .rejects = {{"clip-norm", "neither a worker nor the server has the whole gradient"}},
      .has_own_weights = true,
      .sends_samples = true}};
 

@@ -110,9 +110,12 @@ void one_lane(const topology::Topology& topology) {
   REQUIRE(topology.lanes == 1, "it sends whole vectors, but {} splits them over {} graphs", topology.name, topology.lanes);
 }
 
+void no_edges(const topology::Topology& topology) { REQUIRE(topology.name == "none", "it has no use for the links of {}", topology.name); }
+
 std::string check_topology_of(const ChosenAlgorithm& algorithm, const topology::Topology& topology) {
   const AlgorithmEntry& entry = algorithm.entry;
   try {
+    REQUIRE(topology.name != "none" || entry.runs_on == no_edges, "it needs links, and the topology none is for no_communication");
     entry.runs_on(topology);
   } catch (const Error& error) {
     fail("{}: {}; try --topology {}", entry.name, error.what(), entry.tested_on);

@@ -25,7 +25,7 @@ std::vector<std::string> variations(const Entry& entry) {
   std::vector<std::string> all = {entry.name};
   std::string counts;
   for (const Parameter& parameter : entry.parameters)
-    if (parameter.range.ends_with("..") && parameter.standard != "2" && parameter.standard != "0")
+    if (parameter.range.ends_with("..") && parse_integer(parameter.standard, parameter.name) > 2)
       counts += "," + parameter.name + "=" + small(parameter);
   const auto add = [&](const Parameter& parameter, const std::string& value, const std::string& others = "") {
     if (value != parameter.standard) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);

@@ -27,11 +27,12 @@ TextPairs describe_topology(const topology::Topology& topology) {
   const auto format = [](const auto& value) { return fmt::format("{}", value); };
   const auto resolved = [](double value) { return std::isnan(value) ? "not resolved" : fmt::format("{:.6g}", value); };
   int diameter = 0, degree = 0;
-  bool has_diameter = true;
+  bool has_diameter = true, is_connected = true;
   for (int lane = 0; lane < topology.lanes; ++lane) {
     const std::optional<int> hops = diameter_of_period(topology, lane);
     diameter = std::max(diameter, hops.value_or(0));
     has_diameter &= hops.has_value();
+    is_connected &= hops != -1;
   }
   for (const topology::Graph& graph : topology.graphs) degree = std::max(degree, graph.max_degree());
   std::string gap = "no weights", smallest = gap;
@@ -44,7 +45,9 @@ TextPairs describe_topology(const topology::Topology& topology) {
           {"workers", format(topology.workers)},
           {"period", format(topology.period)},
           {"lanes", format(topology.lanes)},
-          {"diameter", has_diameter ? format(diameter) : "not resolved"},
+          {"diameter", !is_connected  ? "none"
+                       : has_diameter ? format(diameter)
+                                      : "not resolved"},
           {"max_degree", format(degree)},
           {"spectral_gap", gap},
           {"smallest_eigenvalue", smallest}};

@@ -1,5 +1,7 @@
 #include "bench/train/settings/learning_rate.h"
 
+#include <cmath>
+#include <numbers>
 #include <sstream>
 #include <utility>
 
@@ -31,24 +33,35 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
     } else if (name == "inverse" && has_argument && !has_second) {
       halving_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(halving_.count > 0, "'{}' in --lr-schedule needs a positive number of epochs", part);
+    } else if (name == "cosine") {
+      REQUIRE(!has_argument, "'{}' in --lr-schedule: cosine takes no argument, since it ends with the run", part);
+      REQUIRE(!std::exchange(has_cosine_, true), "--lr-schedule '{}' has cosine twice", schedule);
     } else if (name == "decay" && has_second) {
       decays_.push_back({parse_duration(first, "the time in '" + part + "'"), parse_number(second, "the factor of '" + part + "'")});
       REQUIRE(decays_.back().from.count >= 0 && decays_.back().factor > 0,
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
       fail(
-          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR and inverse:EPOCHS, "
-          "not '{}'",
+          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR, inverse:EPOCHS "
+          "and cosine, not '{}'",
           part);
     }
   }
 }
 
-double LearningRate::at(double epoch, int64_t step, double epochs_per_step) const {
+double LearningRate::cosine_factor(int64_t step, double epochs_per_step, int64_t steps) const {
+  const double begin = warmup_.is_steps ? warmup_.count : warmup_.count / epochs_per_step;
+  const double done = static_cast<double>(step) - begin, length = static_cast<double>(steps) - begin;
+  if (done <= 0) return 1;
+  return done < length ? (1 + std::cos(std::numbers::pi * done / length)) / 2 : 0;
+}
+
+double LearningRate::at(double epoch, int64_t step, double epochs_per_step, int64_t steps) const {
   const auto now = [&](const Duration& unit) { return unit.is_steps ? static_cast<double>(step) : epoch; };
   double warmed = now(warmup_);
   if (is_ramp_) warmed += warmup_.is_steps ? 1 : epochs_per_step;
   double rate = warmed < warmup_.count ? base_ * warmed / warmup_.count : base_;
+  if (has_cosine_) rate *= cosine_factor(step, epochs_per_step, steps);
   for (const Decay& decay : decays_)
     if (now(decay.from) >= decay.from.count) rate *= decay.factor;
   return halving_.count > 0 ? rate / (1 + now(halving_) / halving_.count) : rate;

@@ -3,6 +3,8 @@
 //   ramp:EPOCHS          the same, one step ahead, so that it starts above 0: (k + 1) / K of the base rate in step k of K
 //   decay:EPOCH:FACTOR   multiplies by FACTOR from that epoch on
 //   inverse:EPOCHS       divides by 1 + epoch / EPOCHS; gives gamma / k in step k if EPOCHS is the length of one step
+//   cosine               multiplies by (1 + cos(pi (k - W) / (K - W))) / 2 in step k >= W of a run of K steps, W of which warm up. This is
+//                        PyTorch's CosineAnnealingLR with T_max = K, and Hugging Face's get_cosine_schedule_with_warmup
 // Each of these times may be given in steps instead: decay:5900steps:0.1 lowers the rate once 5,900 steps are done.
 #pragma once
 
@@ -27,17 +29,19 @@ class LearningRate {
   LearningRate(double base, const std::string& schedule);
 
   /// Returns the rate of a step, where epoch = step / steps_per_epoch. The first step of a warm-up has rate 0, as in epfml/relaysgd, which
-  /// evaluates its schedule before the step. Only a ramp needs `epochs_per_step`.
-  double at(double epoch, int64_t step = 0, double epochs_per_step = 0) const;
+  /// evaluates its schedule before the step. Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
+  double at(double epoch, int64_t step = 0, double epochs_per_step = 0, int64_t steps = 0) const;
 
  private:
   struct Decay {
     Duration from;
     double factor;
   };
+  double cosine_factor(int64_t step, double epochs_per_step, int64_t steps) const;
+
   double base_;
   Duration warmup_, halving_;  // 0: none
-  bool is_ramp_ = false;
+  bool is_ramp_ = false, has_cosine_ = false;
   std::vector<Decay> decays_;
 };
 

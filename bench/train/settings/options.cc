@@ -41,11 +41,14 @@ const std::vector<OptionGroup>& case_options() {
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
          "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that starts above 0), "
-         "decay:EPOCH:FACTOR and inverse:EPOCHS (divides by 1 + epoch / EPOCHS). Times may be steps: decay:5900steps:0.1."},
+         "decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 from the end of the warm-up to the end "
+         "of the run). Times may be steps: decay:5900steps:0.1."},
         {"optimizer", "sgd", "Local optimiser: sgd | adam | adamw (beta1 is --momentum, beta2 is 0.999)."},
         {"momentum", "0.9", "Momentum of the local optimiser, or 0 for none."},
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
         {"weight-decay", "0.0001", "L2 penalty, added to the gradient; adamw applies it to the model directly."},
+        {"clip-norm", "none",
+         "Largest norm of a worker's gradient, as in PyTorch's clip_grad_norm_. Applies before weight decay, momentum and any averaging."},
         {"stop-at", "none", "Quadratics only: stop at the first evaluation where the mean model's loss is this close to the optimum."},
         {"seed", "1", "Seed of all random numbers. Covers the initial parameters, the split and the sample order.", kCommon},
         {"device", "host", "Compute device: host | cuda.", kCommon},

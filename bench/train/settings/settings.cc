@@ -13,6 +13,7 @@
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
+#include "comm/topology/families.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "partitions/value_name.h"
@@ -159,6 +160,7 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
   if (options.integer("eval-gossip") != 0) {
     settings.eval_gossip = positive(options, "eval-gossip", 1'000'000);
     REQUIRE(settings.has_images, "--eval-gossip {} records an accuracy; {} has none", settings.eval_gossip, options.text("model"));
+    REQUIRE(algorithm.runs_on != no_edges, "--eval-gossip {} needs links; {} has none", settings.eval_gossip, algorithm.name);
     REQUIRE(settings.topology.has_weights(), "--eval-gossip {} needs mixing weights; {} has none", settings.eval_gossip,
             options.text("topology"));
     const int64_t edges = settings.topology.graph(0).edge_count();
@@ -237,6 +239,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   if (on_device && options.text("kernels") == "hand") options.set("kernels", "auto");
   if (options.text("exchange") == "neighbors") options.set("exchange", "neighbours");
   if (options.text("topology") == "base:2") options.set("topology", "base");
+  options.set("topology", topology::with_explicit_seed(options.text("topology")));
   if (options.text("norm") == "group:2") options.set("norm", "group");
   if (options.text("norm") == standard.text("norm") && (!has_images || !find_model(options.text("model")).has_norms))
     options.set("norm", "none");
@@ -266,6 +269,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   const int workers = static_cast<int>(positive(options, "workers", topology::kMostWorkers));
   // RelaySum runs on a spanning tree of the network. That of a ring is a chain; other graphs have several kinds, so the user must choose.
   if (algorithm.entry.runs_on == trees && options.text("topology") == "ring") options.set("topology", located["topology"] = "chain");
+  if (algorithm.entry.runs_on == no_edges && options.text("topology") == standard.text("topology"))
+    options.set("topology", located["topology"] = "none");
   Settings settings{.options = options,
                     .case_string = to_case_string(options),
                     .data = data,
@@ -319,6 +324,10 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(settings.hyper.momentum >= 0 && settings.hyper.momentum < 1, "--momentum must be in [0, 1), not {}", options.text("momentum"));
   settings.hyper.weight_decay = options.number("weight-decay");
   REQUIRE(settings.hyper.weight_decay >= 0, "--weight-decay must be at least 0, not {}", options.text("weight-decay"));
+  if (options.text("clip-norm") != "none") {
+    settings.hyper.clip_norm = options.number("clip-norm");
+    REQUIRE(*settings.hyper.clip_norm > 0, "--clip-norm must be positive or none, not {}", options.text("clip-norm"));
+  }
   settings.hyper.batch = is_quadratics ? 1 : positive(options, "batch", 1 << 20);
   settings.hyper.mix_statistics = options.text("running-stats") == "mixed";
   settings.hyper.freeze_statistics = options.text("running-stats") == "frozen";

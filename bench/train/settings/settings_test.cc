@@ -224,6 +224,16 @@ TEST(LearningRate, InverseFallsAsOneOverTheStep) {
   for (int k = 1; k < 9; ++k) EXPECT_EQ(rate.at((k - 1) / 4.0), 6.0 / k);
 }
 
+TEST(LearningRate, CosineIsThatOfPyTorchAndHuggingFace) {  // six steps, two to an epoch
+  const std::vector<double> annealed = {1, 0.9330127018922194, 0.75, 0.5, 0.25, 0.0669872981077807};
+  const std::vector<double> warmed = {0, 0.5, 1, 0.8535533905932737, 0.5, 0.14644660940672627};
+  for (const auto& [schedule, factors] : {std::pair{"cosine", annealed}, {"warmup:2steps,cosine", warmed}, {"cosine,warmup:1", warmed}})
+    for (std::size_t step = 0; step < 6; ++step)
+      EXPECT_NEAR(LearningRate(2, schedule).at(static_cast<double>(step) / 2, static_cast<int64_t>(step), 0.5, 6), 2 * factors[step], 1e-15)
+          << schedule;
+  EXPECT_EQ(LearningRate(2, "warmup:8steps,cosine").at(2, 4, 0.5, 6), 1) << "a run that ends in its warm-up";
+}
+
 TEST(LearningRate, RejectsMalformedSchedules) {
   for (const char* schedule : {"",
                                ",",
@@ -250,6 +260,8 @@ TEST(LearningRate, RejectsMalformedSchedules) {
                                "decay:inf:0.1",
                                "constant,warmup:1",
                                "constant:1",
+                               "cosine:3",
+                               "cosine,cosine",
                                "inverse",
                                "inverse:0",
                                "Constant",

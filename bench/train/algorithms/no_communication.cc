@@ -1,0 +1,27 @@
+// The baseline without communication: each worker trains on its own data, from the common initial model.
+//   x_i = sgd_step(x_i)
+//
+// An algorithm is worth its messages only where it beats this.
+#include "bench/train/algorithms/algorithm.h"
+
+namespace skewbench::train {
+
+template <class T>
+struct NoCommunication : Algorithm {
+  explicit NoCommunication(Context<T>& c) : ctx(c) {}
+  Context<T>& ctx;
+  LocalStep<T> local{ctx};
+
+  void step() override {
+    ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
+  }
+};
+
+const Registered<NoCommunication> no_communication{{.name = "no_communication",
+                                                    .sentence = "each worker trains alone on its own data, the baseline that sends nothing",
+                                                    .runs_on = no_edges,
+                                                    .tested_on = "none",
+                                                    .rejects = {{"running-stats=mixed", "it exchanges nothing"}},
+                                                    .has_own_weights = true}};
+
+}  // namespace skewbench::train
