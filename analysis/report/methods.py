@@ -39,6 +39,8 @@ def name(algorithm: str, details: list[str] | tuple[str, ...] = ()) -> str:
     key, _, parameters = algorithm.partition(":")
     inside = ", ".join(part for part in [*parameters.split(","), *details] if part)
     title = NAMES.get(key, key)
+    if ".py@" in key:
+        title = key.partition(".py@")[0]
     return f"{title} ({inside})" if inside else title
 
 
@@ -48,7 +50,16 @@ def label(grid: Grid, row: Row) -> str:
     for option in grid.varied:
         if option not in ("algorithm", "workers") and _is_telling(grid, row, option):
             details.append(_option_text(option, row.options[option]))
+    if _has_other_versions(grid, row):
+        details.append("version " + row.options["algorithm"].partition(":")[0].rpartition("@")[2])
     return name(row.options["algorithm"], details)
+
+
+def _has_other_versions(grid: Grid, row: Row) -> bool:
+    """Returns whether another row has an algorithm in Python of the same name, from an edited file."""
+    file, _, version = row.options["algorithm"].partition(":")[0].partition(".py@")
+    others = {other.options["algorithm"].partition(":")[0] for other in grid.rows} - {f"{file}.py@{version}"}
+    return any(other.startswith(f"{file}.py@") for other in others)
 
 
 def _is_telling(grid: Grid, row: Row, option: str) -> bool:

@@ -117,6 +117,8 @@ class StoredRun(Run):
         switches = {"true": True, "false": False, "": False}
         options = {name: switches.get(value, value) for name, value in self.config.items() if name not in LAUNCH}
         options["skew"] = stated_skew(self.config)
+        if ".py@" in options["algorithm"]:
+            options["algorithm"] = EXAMPLES + options["algorithm"]
         if "task" in options:  # a result names the file without its folder, and fills in what the task defines
             is_whole_task = options["dataset"] == "own"
             task = EXAMPLES + options.pop("task")

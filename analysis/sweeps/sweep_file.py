@@ -33,6 +33,7 @@ KEYS = {
 # Options that the runner sets itself, or that keep the driver from training.
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
 EXAMPLES = "bench/python/examples/"
 
 
@@ -174,11 +175,11 @@ class SweepFile:
 
     def _case(self, options: dict, launch: dict, resolved: driver.Resolved) -> Case:
         self._check_launch(launch, int(resolved.config["workers"]))
-        if "task" in resolved.config:
-            # Given the file's hash, the driver rejects a task that is edited while its case waits.
-            name = "task" if options.get("task") else "model"
-            task_file = re.split(r"\.py[@:]", options[name])[0]
-            options[name] = os.path.join(os.path.dirname(task_file), resolved.config["task"])
+        for name in PYTHON_FILES:
+            if ".py" in str(options.get(name)):
+                # Given the file's hash, the driver rejects a file that is edited while its case waits.
+                file = re.split(r"\.py[@:]", options[name])[0]
+                options[name] = os.path.join(os.path.dirname(file), resolved.config[name])
         config = resolved.config | {name: str(value) for name, value in launch.items()}
         case = Case(resolved.case, options, config, resolved.build_hash)
         if "mpi" in launch:
@@ -244,7 +245,7 @@ def _driver_options(stated: dict) -> dict:
     options = {name: value for name, value in stated.items() if name not in LAUNCH}
     if str(options.get("skew")).startswith("split:"):
         options["skew"] = f"file:{_split_file(options)}"
-    for name in ("task", "model"):
+    for name in PYTHON_FILES:
         is_example = str(options.get(name)).startswith(EXAMPLES)
         if is_example and Path.cwd() != paths.ROOT:
             options[name] = f"{paths.ROOT}/{options[name]}"

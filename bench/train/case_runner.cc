@@ -154,7 +154,8 @@ class TypedCaseRunner : public CaseRunner {
   void passed() {
     if (const std::string fallbacks = trainer_.queue() ? describe_fallbacks(*trainer_.queue()) : ""; !fallbacks.empty())
       progress_->headline(fallbacks);
-    const std::string warning = warning_between_averages();
+    std::string warning = warning_between_averages();
+    if (warning.empty()) warning = trainer_.algorithm().closing_warning();
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
     finish("PASSED", "", warning);
   }
@@ -218,8 +219,10 @@ class TypedCaseRunner : public CaseRunner {
   /// Collective.
   Platform find_platform() {
     TextPairs own = {{"device", describe_device(trainer_.queue())}, {"build", build_}};
-    if (data_.python) own.emplace_back("python", data_.python->python_version());
-    if (data_.python) own.emplace_back("pytorch", data_.python->pytorch_version());
+    if (const PythonProcess* python = data_.python ? &data_.python->process() : trainer_.algorithm().python()) {
+      own.emplace_back("python", python->python_version);
+      own.emplace_back("pytorch", python->pytorch_version);
+    }
     return compare_platforms(communicator_, own);
   }
 

@@ -4,29 +4,13 @@
 #include <memory>
 #include <string>
 
+#include "bench/train/agreed_error.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/results/checkpoint.h"
 #include "bench/train/settings/settings.h"
 #include "comm/exchange/mpi_support.h"
 
 namespace skewbench::train {
-
-/// An error that all ranks throw with the same message, so one prints it and all exit. Any other error is local to one rank, and the other
-/// ranks may be waiting for that one.
-class AgreedError : public Error {
- public:
-  using Error::Error;
-};
-
-/// Calls an action that fails on all ranks or on none, and rethrows its error as an AgreedError.
-template <class Action>
-auto agreed(Action action) {
-  try {
-    return action();
-  } catch (const Error& error) {
-    throw AgreedError(error.what());
-  }
-}
 
 class CaseRunner {
  public:

@@ -1,5 +1,8 @@
 #include "bench/train/trainer.h"
 
+#include <unistd.h>
+
+#include "bench/train/python_algorithm.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
 #include "kernels/device/device.h"
@@ -27,6 +30,13 @@ std::unique_ptr<device::Queue> open_device(const Settings& settings, const excha
   return queue;
 }
 
+/// Collective. Returns memory that other processes can map, if the transport or an algorithm in Python needs it.
+std::unique_ptr<Arena> open_arena(const Settings& settings, const exchange::Communicator& communicator) {
+  std::unique_ptr<Arena> arena = exchange::make_arena(communicator, settings.options.text("exchange"));
+  if (!arena && settings.algorithm_file) arena = std::make_unique<Arena>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  return arena;
+}
+
 /// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory. The rest is left for
 /// what is allocated later: messages, workspaces, graphs and evaluations.
 void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int ranks_on_host) {
@@ -41,8 +51,7 @@ template <class T>
 Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
                     const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task)
     : settings_(settings), placement_(settings.workers, communicator.size(), communicator.rank()),
-      queue_(open_device(settings, communicator)),
-      arena_(queue_ ? nullptr : exchange::make_arena(communicator, settings.options.text("exchange"))),
+      queue_(open_device(settings, communicator)), arena_(queue_ ? nullptr : open_arena(settings, communicator)),
       state_(placement_.first(), placement_.last(),
              queue_   ? Memory(*queue_)
              : arena_ ? Memory(*arena_)
@@ -74,7 +83,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       ctx_->record("stream_wait", "time spent waiting for samples, in s", [streams](int i) { return streams->waited(i); });
       ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
     }
-    algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
+    if (settings.algorithm_file) algorithm_ = make_python_algorithm(*ctx_, settings);
+    else algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
     if (queue_)
       add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()), task_->bytes_per_stream(settings.hyper.batch),
                   ranks_on_host);

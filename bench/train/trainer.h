@@ -36,7 +36,7 @@ class Trainer {
   const exchange::Placement placement_;
   exchange::Meter meter_;
   const std::unique_ptr<device::Queue> queue_;
-  const std::unique_ptr<Arena> arena_;  // null on a device, and where ranks do not share memory
+  const std::unique_ptr<Arena> arena_;  // null on a device, and where no other process maps the vectors
   StateTable state_;
   const int steps_;  // state handle: steps done
   exchange::Exchange exchange_;

@@ -62,6 +62,8 @@ class Exchange {
 
   /// Opens a channel and returns its handle. All ranks must open the same channels in the same order.
   int open(Channel channel);
+  /// Changes a channel's bound between two rounds. All ranks must do the same.
+  void resize(int channel, int64_t bound) { channels_[static_cast<std::size_t>(channel)].spec.bound = bound; }
 
   /// Posts a local worker's message for the next round of a per_worker channel. The memory must not change while a receiver may read it.
   /// Local receivers read it in place, until the channel's next begin().

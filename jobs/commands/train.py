@@ -109,8 +109,8 @@ class Training:
 
 
 def _with_found_example(word: str) -> str:
-    """Lets `--task bench/python/examples/FILE.py` work from any folder."""
-    example = re.fullmatch(r"(--task=)?(bench/python/examples/\w+\.py)(.*)", word)
+    """Lets bench/python/examples/FILE.py be the task or the algorithm from any folder."""
+    example = re.fullmatch(r"(--task=|--algorithm=)?(bench/python/examples/\w+\.py)(.*)", word)
     if not example:
         return word
     option, file, arguments = example.groups("")

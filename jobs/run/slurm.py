@@ -293,7 +293,7 @@ def _use_cluster_build(case: Case, cluster: Cluster) -> None:
         return
     case.build = cluster.build
     python = BUILD / "bin/python"
-    if "task" in case.config and python.exists() and "SKEWBENCH_PYTHON" not in os.environ:
+    if ".py@" in case.name and python.exists() and "SKEWBENCH_PYTHON" not in os.environ:
         case.environment = {"SKEWBENCH_PYTHON": str(python), **case.environment}
 
 

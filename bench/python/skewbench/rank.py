@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     import torch
 
 _DLPACK_DEVICES = {"host": 1, "cuda": 2}
-_DLPACK_TYPES = {"int32": (0, 32), "int64": (0, 64), "uint8": (1, 8), "float32": (2, 32)}  # code and bits
+# A type is a code and a number of bits.
+_DLPACK_TYPES = {"int32": (0, 32), "int64": (0, 64), "uint8": (1, 8), "float32": (2, 32), "float64": (2, 64)}
 _CAPSULE_NAME = b"dltensor"  # must outlive the capsules
 _LAZY_PEER_ACCESS = 1  # the only flag of cuIpcOpenMemHandle
 
@@ -97,6 +98,16 @@ def open_ipc_handle(handle: str, library: str = "libcuda.so.1") -> int:
     if code != 0:
         raise Error(f"the rank's device memory cannot be mapped: cuIpcOpenMemHandle returned error {code}")
     return pointer.value
+
+
+def bytes_at(address: str, count: int) -> torch.Tensor:
+    """Returns a tensor of bytes at `host:FILE:OFFSET`. Unlike tensor_at(), it remembers nothing of each call."""
+    kind, file, offset = address.split(":")
+    whole = tensor_at(f"{kind}:{file}:0", _file_size(file), "uint8")
+    return whole[int(offset) : int(offset) + count]
+
+
+_file_size = functools.cache(os.path.getsize)
 
 
 @functools.cache

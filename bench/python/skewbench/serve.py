@@ -1,4 +1,7 @@
-"""Serves a user's task to one rank of the driver, which starts `python -m skewbench.serve FILE ARGUMENTS FOLDER`.
+"""Serves a user's task or algorithm to one rank of the driver, which starts one of these:
+
+    python -m skewbench.serve task FILE ARGUMENTS FOLDER
+    python -m skewbench.serve algorithm FILE ARGUMENTS
 
 bench/python/protocol.md lists the requests. The first one imports PyTorch, so that the rank can report a failure.
 """
@@ -8,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import faulthandler
-import inspect
 import os
 import platform
 import random
@@ -23,48 +25,10 @@ from urllib.parse import quote
 
 from skewbench import Error
 from skewbench.rank import Connection, tensor_at
+from skewbench.user_file import load_function, parse_arguments
 
 SOCKET = 3  # kPythonSocket in bench/train/tasks/python_process.cc
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3  # from malloc.h
-CONSTANTS = {"True": True, "true": True, "False": False, "false": False, "None": None}
-
-
-def _parse_value(text: str) -> object:
-    if "_" not in text:  # Python would read the name 2020_01 as a number
-        for number_type in (int, float):
-            with contextlib.suppress(ValueError):
-                return number_type(text)
-    return CONSTANTS.get(text, text.replace("%2F", "/"))
-
-
-def parse_arguments(text: str) -> dict[str, object]:
-    """Converts ":a=1,b=x%2Fy" to {"a": 1, "b": "x/y"}. Values are bool, None, int, float or str."""
-    arguments = {}
-    for pair in filter(None, text[1:].split(",")):
-        key, _, value = pair.partition("=")
-        arguments[key] = _parse_value(value)
-    return arguments
-
-
-def call_task(file: str, data: object, arguments: dict[str, object]) -> object:
-    """Runs the file as a module that can import its neighbours, and returns task(data, **arguments)."""
-    path = Path(file).absolute()
-    name = f"skewbench_task_{path.stem}".replace(".", "_")  # the file may be named like a package that it imports
-    module = types.ModuleType(name)
-    module.__file__ = str(path)
-    sys.modules[name] = module
-    sys.argv = [file]
-    sys.path.insert(0, str(path.parent))
-    code = compile(path.read_bytes(), str(path), "exec")  # cached bytecode might not match the hash in the case
-    exec(code, vars(module))
-    if not callable(getattr(module, "task", None)):
-        raise Error(f"{file} must define a function task(data) that returns a skewbench.TorchTask")
-    signature = inspect.signature(module.task)
-    try:
-        signature.bind(data, **arguments)
-    except TypeError as error:
-        raise Error(f"task{signature} in {file} does not match the arguments of --task: {error}") from None
-    return module.task(data, **arguments)
 
 
 def configure_pytorch(threads: int, device: str, precision: str) -> types.ModuleType:
@@ -88,7 +52,19 @@ def configure_pytorch(threads: int, device: str, precision: str) -> types.Module
     return torch
 
 
-class Server:
+def seed_generators(seed: int) -> None:
+    """Seeds the global generators of Python, NumPy and PyTorch, before the user's file runs."""
+    import torch
+
+    with contextlib.suppress(ImportError):
+        import numpy
+
+        numpy.random.seed(seed % 2**32)
+    random.seed(seed)
+    torch.manual_seed(seed)
+
+
+class TaskServer:
     """Has one method for each request. It takes the request's words and returns those of the reply."""
 
     def __init__(self, rank: Connection, file: str, arguments: str, folder: str) -> None:
@@ -112,15 +88,10 @@ class Server:
         if device != "cpu":
             self._synchronise = torch.cuda.synchronize
         self._seed = int(seed)
-        with contextlib.suppress(ImportError):
-            import numpy
-
-            numpy.random.seed(self._seed % 2**32)
-        random.seed(self._seed)
-        torch.manual_seed(self._seed)
+        seed_generators(self._seed)
 
         self._data = Data(self._rank, self._seed, self._folder)
-        task = call_task(self._file, self._data, self._arguments)
+        task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
         self._runner = TaskRunner(task, device)
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None
@@ -167,6 +138,33 @@ class Server:
         return self._runner.batch("test", indices - self._train_count)
 
 
+class AlgorithmServer:
+    """Loads the algorithm, and leaves all further requests to an AlgorithmRunner."""
+
+    def __init__(self, rank: Connection, file: str, arguments: str) -> None:
+        self._rank = rank
+        self._file = file
+        self._arguments = parse_arguments(arguments)
+
+    def answer(self, request: str, *words: str) -> Sequence:
+        """Carries out a request, and returns the words of the reply."""
+        if request == "load":
+            return self._load(*words)
+        return getattr(self._runner, request)(*words) or ()
+
+    def _load(self, seed, threads, workers, bits, parameters, size, argument, result):
+        torch = configure_pytorch(int(threads), "cpu", "fp32")
+        from skewbench.algorithm_runner import AlgorithmRunner
+        from skewbench.worker import Run
+
+        seed_generators(int(seed))
+        function = load_function(self._file, "algorithm", self._arguments)
+        argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
+        run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
+        self._runner = AlgorithmRunner(function, self._arguments, run)
+        return platform.python_version(), torch.__version__, *run.logs
+
+
 def describe(error: BaseException, file: str) -> str:
     """Returns the traceback from the first frame outside this package, a form feed and the message."""
     frames = error.__traceback__
@@ -197,7 +195,7 @@ def keep_freed_memory() -> None:
         libc.mallopt(M_MMAP_THRESHOLD, 32 << 20)
 
 
-def main(file: str, arguments: str, folder: str) -> None:
+def main(kind: str, file: str, *more: str) -> None:
     """Answers requests until the rank closes the socket."""
     os.set_inheritable(SOCKET, False)
     faulthandler.enable(SOCKET, all_threads=False)
@@ -205,7 +203,7 @@ def main(file: str, arguments: str, folder: str) -> None:
     keep_freed_memory()
     sys.stdout.reconfigure(line_buffering=True)
     rank = Connection(SOCKET)
-    server = Server(rank, file, arguments, folder)
+    server = {"task": TaskServer, "algorithm": AlgorithmServer}[kind](rank, file, *more)
     while True:
         request = rank.receive()
         try:

@@ -10,7 +10,7 @@ import h5py
 import numpy as np
 import pytest
 
-from skewbench import Error, rank, serve
+from skewbench import Error, rank, user_file
 from skewbench.analysis.tests.fixture import TIMEOUT, capture, wait_for, write_file
 from skewbench.jobs.run import launch
 from skewbench.jobs.tests.train.helpers import RunTest, contents
@@ -70,9 +70,9 @@ class WithoutPyTorch(TaskTest):
         file = write_file(self.folder / "x01.py", "first")
         case, arguments = self.show("--task", f"{file}:c=x/y,b=1.00,a=02"), ":a=2,b=1.0,c=x%2Fy"
         self.assertEqual(case, f"train:own/x01.py@{zlib.crc32(b'first'):08x}{arguments}/own/ring/n16/iid/d_psgd/seed1")
-        self.assertEqual(repr(serve.parse_arguments(arguments)), "{'a': 2, 'b': 1.0, 'c': 'x/y'}")
+        self.assertEqual(repr(user_file.parse_arguments(arguments)), "{'a': 2, 'b': 1.0, 'c': 'x/y'}")
         self.assertEqual(
-            list(serve.parse_arguments(":a=False,b=true,c=None,d=none,e=1_2").values()),
+            list(user_file.parse_arguments(":a=False,b=true,c=None,d=none,e=1_2").values()),
             [False, True, None, "none", "1_2"],
         )
         self.assertEqual(self.show("--case", case), case)
@@ -111,7 +111,7 @@ class WithoutPyTorch(TaskTest):
     def test_a_file_without_a_suitable_task(self):
         for text, message in (("", "must define"), ("def task(data): pass", "unexpected keyword argument 'width'")):
             with self.assertRaisesRegex(Error, message):
-                serve.call_task(write_file(self.folder / "unsuitable.py", text), None, {"width": 1})
+                user_file.load_function(write_file(self.folder / "unsuitable.py", text), "task", {"width": 1})
 
     def test_an_ipc_handle_is_passed_by_value(self):
         source = """struct Handle { unsigned char bytes[64]; };

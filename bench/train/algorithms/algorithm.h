@@ -15,6 +15,8 @@
 
 namespace skewbench::train {
 
+class PythonProcess;
+
 class Algorithm {
  public:
   virtual ~Algorithm() = default;
@@ -22,6 +24,10 @@ class Algorithm {
   virtual void step() = 0;
   /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
+  /// Collective. Returns what the result of a finished run should warn of, or "".
+  virtual std::string closing_warning() { return ""; }
+  /// The process that runs the algorithm, if it is written in Python.
+  virtual const PythonProcess* python() const { return nullptr; }
 };
 
 // Topology requirements for AlgorithmEntry::runs_on. Each throws if the topology does not meet it.
@@ -92,7 +98,7 @@ struct AlgorithmEntry {
 /// Returns all algorithms, sorted by name.
 const std::vector<AlgorithmEntry>& algorithm_table();
 
-/// The parsed form of a name such as "slowmo:every=6". find_algorithm() throws for an unknown name and suggests the nearest.
+/// The parsed form of a name such as "slowmo:every=6" or "mine.py:tau=1". find_algorithm() throws for an unknown name and suggests the nearest.
 struct ChosenAlgorithm {
   const AlgorithmEntry& entry;
   Parameters parameters;                  ///< includes those of `below`, whose tunable parameter is limited to its list

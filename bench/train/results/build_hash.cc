@@ -21,7 +21,7 @@ std::string build_hash(const std::string& algorithm, const std::string& model, c
   for (const Model& other : model_table()) left_out.insert("bench/train/models/" + other.file);
   for (const Model& own : model_table())  // several models may share a file
     if (own.name == model) left_out.erase("bench/train/models/" + own.file);
-  const bool is_python = parse_task_name(model).has_value();
+  const bool is_python = parse_task_name(model) || parse_task_name(algorithm);
   std::istringstream lines(sources);
   std::string counted;
   for (std::string hash, path; lines >> hash >> path;)

@@ -93,14 +93,14 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
   return given;
 }
 
-/// Points the task of a --case to a file in another folder.
-void locate_task(const TaskName& given, Options& options) {
-  std::optional<TaskName> task = parse_task_name(options.text("model"));
+/// Points the task or algorithm of a --case to a file in another folder. `option` is the one that names it in the case.
+void relocate(const char* option, const TaskName& given, Options& options) {
+  std::optional<TaskName> name = parse_task_name(options.text(option));
   REQUIRE(
-      task && std::filesystem::path(given.file).filename() == task->file && (given.arguments.empty() || given.arguments == task->arguments),
-      "--task {} does not match the model of --case, {}", given.text(), options.text("model"));
-  task->file = given.file;
-  options.set("model", task->text());
+      name && std::filesystem::path(given.file).filename() == name->file && (given.arguments.empty() || given.arguments == name->arguments),
+      "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
+  name->file = given.file;
+  options.set(option, name->text());
 }
 
 std::string help_text(bool all) {
@@ -188,8 +188,12 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
     const std::optional<TaskName> task = parse_task_name(given["task"]);
     REQUIRE(task, "--task must be FILE.py[:KEY=VALUE,...], not '{}'", given["task"]);
     REQUIRE(!given.contains("model"), "--model {} does not apply to --task {}, which defines its own", given["model"], task->file);
-    if (given.contains("case")) locate_task(*task, line.options);
+    if (given.contains("case")) relocate("model", *task, line.options);
     else given["model"] = given["task"];
+  }
+  if (given.contains("case") && given.contains("algorithm") && parse_task_name(given["algorithm"])) {
+    relocate("algorithm", *parse_task_name(given["algorithm"]), line.options);
+    given.erase("algorithm");
   }
   if (given.contains("model") && parse_task_name(given["model"]))
     for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);

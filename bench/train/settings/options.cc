@@ -26,7 +26,9 @@ const std::vector<OptionGroup>& case_options() {
       {"Communication",
        {{"workers", "16", "Number of workers. Each has its own data and model.", kCommon},
         {"topology", "ring", "Communication graph.", kCommon},
-        {"algorithm", "d_psgd", "Training algorithm, as NAME[:KEY=VALUE,...].", kCommon},
+        {"algorithm", "d_psgd",
+         "Training algorithm, as NAME[:KEY=VALUE,...], or your own as FILE.py[:KEY=VALUE,...]. With --case, it says where that file is.",
+         kCommon},
         {"weights", "metropolis", "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
         {"codec", "none", "Message compression, for algorithms that support it."},
         {"as-published", "false", "Allow a published codec with which training can diverge. The result carries a warning."},
@@ -102,7 +104,7 @@ void Options::set(const std::string& name, const std::string& value) {
     for (const auto& option : values_) known.push_back(option.first);
     fail_unknown("option", name, known);
   }
-  const auto task = name == "model" ? parse_task_name(value) : std::nullopt;
+  const auto task = name == "model" || name == "algorithm" ? parse_task_name(value) : std::nullopt;
   at->second = task ? task->text() : partitions::one_spelling(value);
 }
 

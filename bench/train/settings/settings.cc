@@ -176,6 +176,14 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
   }
 }
 
+/// Makes `option` name a Python file by its content. Returns the name with the file's path.
+TaskName locate_python_file(TaskName name, const char* option, Options& options, const std::string& data, bool is_only_named) {
+  const partitions::NamedValue file = partitions::name_by_content("file:" + name.file + name.digits, data, is_only_named);
+  options.set(option, std::filesystem::path(split_argument(file.name).argument).filename().string() + name.arguments);
+  if (!file.located.empty()) name.file = split_argument(file.located).argument;
+  return name;
+}
+
 /// Rejects the options that a PyTorch task decides by itself, and names its file by content. Returns the task with the file's path.
 TaskName read_task(TaskName task, Options& options, const std::string& data, bool is_only_named) {
   const Options standard;
@@ -194,10 +202,7 @@ TaskName read_task(TaskName task, Options& options, const std::string& data, boo
   const char* const sharing = algorithm.entry.shares_samples;
   require(!algorithm.entry.sends_samples && !(sharing && algorithm.parameters.number(sharing) > 0), "algorithm",
           "whose samples and activations cannot be sent");
-  const partitions::NamedValue file = partitions::name_by_content("file:" + task.file + task.digits, data, is_only_named);
-  options.set("model", std::filesystem::path(split_argument(file.name).argument).filename().string() + task.arguments);
-  if (!file.located.empty()) task.file = split_argument(file.located).argument;
-  return task;
+  return locate_python_file(task, "model", options, data, is_only_named);
 }
 
 }  // namespace
@@ -258,6 +263,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
           "--momentum-kind {} requires --optimizer sgd", options.text("momentum-kind"));
   if (options.number("momentum") == 0) options.set("momentum-kind", standard.text("momentum-kind"));
 
+  std::optional<TaskName> algorithm_file = parse_task_name(options.text("algorithm"));
+  if (algorithm_file) algorithm_file = locate_python_file(*algorithm_file, "algorithm", options, data, is_only_named);
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   options.set("algorithm", algorithm.parameters.spelling());
   check_rejections(options, algorithm);
@@ -276,6 +283,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
                     .data = data,
                     .located = located,
                     .task = task,
+                    .algorithm_file = algorithm_file,
                     .is_quadratics = is_quadratics,
                     .has_images = has_images,
                     .workers = workers,
@@ -296,6 +304,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   partitions::check_partition_spec(options.text("skew"));
   one_of(options, "device", {"host", "cuda"});
   settings.on_device = on_device;
+  REQUIRE(!algorithm_file || !on_device, "--device cuda: an algorithm in Python runs on the host only");
   REQUIRE(!is_quadratics || !settings.on_device, "--device {} computes in float32; quadratics are in double and stay on the host",
           options.text("device"));
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);

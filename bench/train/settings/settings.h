@@ -24,6 +24,7 @@ struct Settings {
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
   std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, with file paths
   std::optional<TaskName> task{};              ///< --task, with the path of its file
+  std::optional<TaskName> algorithm_file{};    ///< --algorithm FILE.py, likewise
   bool is_quadratics = false, has_images = true;
   std::string norm = "group";
   int64_t groups = 2;

@@ -36,9 +36,9 @@ std::optional<TaskName> parse_task_name(const std::string& model) {
   std::map<std::string, std::string> values;
   for (const std::string& argument : split_at(',', model.substr(colon + 1))) {
     const std::size_t equals = argument.find('=');
-    REQUIRE(equals != argument.npos && equals > 0, "--task {}: '{}' does not have the form KEY=VALUE", model, argument);
+    REQUIRE(equals != argument.npos && equals > 0, "{}: '{}' does not have the form KEY=VALUE", model, argument);
     const std::string key = argument.substr(0, equals);
-    REQUIRE(values.emplace(key, spell_task_value(argument.substr(equals + 1))).second, "--task {} has {}= twice", model, key);
+    REQUIRE(values.emplace(key, spell_task_value(argument.substr(equals + 1))).second, "{} has {}= twice", model, key);
   }
   for (const auto& [key, value] : values) name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);
   return name;

@@ -24,7 +24,7 @@ constexpr int kPollMilliseconds = 4, kExitMilliseconds = 10'000;
 std::string find_interpreter() {
   if (const char* chosen = std::getenv("SKEWBENCH_PYTHON"); chosen && *chosen) return chosen;
   const std::filesystem::path beside = std::filesystem::read_symlink("/proc/self/exe").replace_filename("python");
-  REQUIRE(std::filesystem::exists(beside), "--task needs {}: run 'make python', or set SKEWBENCH_PYTHON", beside.string());
+  REQUIRE(std::filesystem::exists(beside), "Python files need {}: run 'make python', or set SKEWBENCH_PYTHON", beside.string());
   return beside;
 }
 
@@ -76,6 +76,10 @@ std::vector<char*> null_terminated(std::vector<std::string>& texts) {
 
 }  // namespace
 
+std::string address_for_python(const Arena& arena, const void* data) {
+  return fmt::format("host:/proc/{}/fd/{}:{}", getpid(), arena.file(), arena.offset_of(data));
+}
+
 PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads) : name_(std::move(name)) {
   std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.serve"}, environment = python_environment(threads);
   command.insert(command.end(), arguments.begin(), arguments.end());
@@ -95,6 +99,18 @@ PythonProcess::~PythonProcess() {
   shutdown(socket_, SHUT_WR);
   await_end();
   close(socket_);
+}
+
+std::istringstream PythonProcess::call(const std::string& request, const Answer& answer, const std::function<void()>& meanwhile) {
+  send(request);
+  while (true) {
+    std::istringstream words(receive(meanwhile));
+    std::string kind;
+    words >> kind;
+    if (kind == "done") return words;
+    if (kind == "error") throw Error(words.str().substr(kind.size() + 1));
+    send(answer(kind, words));
+  }
 }
 
 void PythonProcess::send(const std::string& line) {

@@ -3,13 +3,19 @@
 
 #include <functional>
 #include <optional>
+#include <sstream>
 #include <string>
 #include <vector>
+
+#include "kernels/device/arena.h"
 
 namespace skewbench::train {
 
 /// In the text of an Error, this separates a Python traceback from the sentence that follows it.
 inline constexpr char kEndOfTraceback = '\f';
+
+/// Returns the word by which Python maps memory of an arena.
+std::string address_for_python(const Arena& arena, const void* data);
 
 class PythonProcess {
  public:
@@ -21,12 +27,18 @@ class PythonProcess {
   PythonProcess(const PythonProcess&) = delete;
   PythonProcess& operator=(const PythonProcess&) = delete;
 
-  void send(const std::string& line);
+  /// Answers a question that Python asks while it works on a request.
+  using Answer = std::function<std::string(const std::string& question, std::istream& words)>;
 
-  /// Sleeps until the next message arrives, and calls `meanwhile` every few milliseconds. Throws if the process has ended.
-  std::string receive(const std::function<void()>& meanwhile);
+  /// Sends a request and returns the words of its reply. Until then it sleeps, and calls `meanwhile` every few milliseconds. Throws with
+  /// the user's traceback if Python fails or ends.
+  std::istringstream call(const std::string& request, const Answer& answer, const std::function<void()>& meanwhile = [] {});
+
+  std::string python_version, pytorch_version;  ///< from the first reply
 
  private:
+  void send(const std::string& line);
+  std::string receive(const std::function<void()>& meanwhile);
   bool has_ended();
   void await_end();
   [[noreturn]] void fail_after_end(const std::string& last_words);

@@ -49,11 +49,11 @@ uint64_t checksum_of(const void* data, int64_t bytes) {
 
 PythonTask::PythonTask(const Settings& settings, int local_rank)
     : settings_(settings), is_on_gpu_(has_real_gpu(settings)), arena_(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE)),
-      python_(settings.task->file, {settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
+      python_(settings.task->file, {"task", settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
   std::istringstream reply =
       call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
                        is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu", settings.kernels.precision));
-  reply >> python_version_ >> pytorch_version_ >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
+  reply >> python_.python_version >> python_.pytorch_version >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
   reply = call("tensors");
   const std::string table = reply.str();
   digits_ += fmt::format("{:08x}", checksum_of(table.data(), std::ssize(table)));
@@ -128,15 +128,8 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
 /// Sends a request and returns the words of its reply. Until then, Python may ask questions about --dataset.
 std::istringstream PythonTask::call(const std::string& request) const {
   memory_.wait();  // streams of two processes are not ordered, so each side drains its own before the other's turn
-  python_.send(request);
-  while (true) {
-    std::istringstream words(python_.receive(between_layers));
-    std::string kind;
-    words >> kind;
-    if (kind == "done") return words;
-    if (kind == "error") throw Error(words.str().substr(kind.size() + 1));
-    python_.send(answer(kind, words));
-  }
+  return python_.call(
+      request, [this](const std::string& question, std::istream& words) { return answer(question, words); }, between_layers);
 }
 
 std::string PythonTask::answer(const std::string& question, std::istream& words) const {
@@ -170,7 +163,7 @@ partitions::Dataset& PythonTask::images() const {
 /// Returns the word by which Python maps this memory, or an empty string if it cannot.
 std::string PythonTask::address_of(const void* data) const {
   for (const Arena* arena : {&arena_, memory_.arena()})
-    if (arena && arena->holds(data)) return fmt::format("host:/proc/{}/fd/{}:{}", getpid(), arena->file(), arena->offset_of(data));
+    if (arena && arena->holds(data)) return address_for_python(*arena, data);
   if (!is_on_gpu_) return "";
   const device::IpcAddress address = device::export_memory(data);
   return fmt::format("cuda:{:02x}:{}", fmt::join(address.handle, ""), address.offset);

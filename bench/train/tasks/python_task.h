@@ -23,8 +23,7 @@ class PythonTask : public Task<float> {
   /// for options that do not apply to it.
   partitions::Dataset take_dataset();
 
-  const std::string& python_version() const { return python_version_; }
-  const std::string& pytorch_version() const { return pytorch_version_; }
+  const PythonProcess& process() const { return python_; }
   const std::string& digits() const { return digits_; }            ///< checksums of the layout and of what Python holds outside the vector
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
@@ -56,7 +55,7 @@ class PythonTask : public Task<float> {
   mutable std::optional<partitions::Dataset> images_;  // --dataset, loaded when Python asks for it
   mutable PythonProcess python_;
   Layout layout_;
-  std::string python_version_, pytorch_version_, digits_;
+  std::string digits_;
   mutable uint64_t initial_checksum_ = 0;
   bool has_accuracy_ = false, takes_images_ = false;
   int64_t evaluation_batch_ = 1, sample_bytes_ = 0;

@@ -1,0 +1,271 @@
+"""Runs a user's algorithm for the workers of one rank: one generator for each worker and step.
+
+Each public method of AlgorithmRunner is a request of bench/train/python_algorithm.cc, and takes its words.
+"""
+
+from __future__ import annotations
+
+import collections
+import functools
+import hashlib
+import inspect
+import io
+import random
+import sys
+import zlib
+from collections.abc import Callable, Generator, Iterator
+from urllib.parse import unquote
+
+import torch
+from torch import Tensor
+
+from skewbench import Error
+from skewbench.rank import bytes_at, tensor_at
+from skewbench.worker import Mean, Run, Worker, describe_value
+
+END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)
+WORD = 8  # bytes; a checkpoint stores words
+
+
+class Message:
+    """What a worker has yielded. It travels as its tensors' bytes, without padding."""
+
+    def __init__(self, value: object, mean_type: torch.dtype) -> None:
+        self.kind = TO_NEIGHBOURS
+        if isinstance(value, Mean):
+            self.kind, value = MEAN, value.value
+        self.is_tuple = isinstance(value, (tuple, list))
+        self.tensors = list(value) if self.is_tuple else [value]
+        for tensor in self.tensors:
+            if not isinstance(tensor, Tensor) or tensor.layout != torch.strided:
+                raise Error(f"an algorithm must yield dense tensors, not {describe_value(tensor)}")
+            if self.kind == MEAN and tensor.dtype != mean_type:
+                raise Error(f"w.mean() needs tensors of the type {mean_type}, not {describe_value(tensor)}")
+        self.bytes = sum(tensor.numel() * tensor.element_size() for tensor in self.tensors)
+        if self.bytes == 0:
+            raise Error("an algorithm must yield at least one value; to send nothing in a step, do not yield")
+
+    def __str__(self) -> str:
+        text = ", ".join(map(describe_value, self.tensors))
+        if self.kind == MEAN:
+            return f"w.mean({text})"
+        return f"({text})" if self.is_tuple else text
+
+    def write(self, memory: Tensor) -> None:
+        """Copies the tensors into bytes."""
+        for view, tensor in zip(self._views(memory), self.tensors):
+            view.copy_(tensor.detach())
+
+    def read(self, address: str) -> Tensor | tuple[Tensor, ...]:
+        """Returns another worker's message of this form. It is a copy, which the receiver may change or keep."""
+        copies = tuple(view.clone() for view in self._views(bytes_at(address, self.bytes)))
+        return copies if self.is_tuple else copies[0]
+
+    def _views(self, memory: Tensor) -> list[Tensor]:
+        """The widest types come first in memory, so that each tensor is aligned."""
+        views = {}
+        start = 0
+        for index, tensor in sorted(enumerate(self.tensors), key=lambda entry: -entry[1].element_size()):
+            end = start + tensor.numel() * tensor.element_size()
+            views[index] = memory[start:end].view(tensor.dtype).view(tensor.shape)
+            start = end
+        return [views[index] for index in range(len(views))]
+
+
+class AlgorithmRunner:
+    """Advances all workers from one `yield` to the next."""
+
+    def __init__(self, function: Callable, arguments: dict[str, object], run: Run) -> None:
+        self._function = functools.partial(function, **arguments)
+        while isinstance(function, functools.partial) and not hasattr(function, "logs"):
+            function = function.func
+        run.logs = _check_logs(getattr(function, "logs", ()))
+        self._run = run
+        self._type = str(run.argument.dtype).removeprefix("torch.")
+        self._workers: dict[int, Worker] = {}
+        self._generators: dict[int, Generator] = {}
+        self._messages: dict[int, Message | None] = {}  # None: the worker has ended its step
+        self._round = 0
+        self._steps_here = 0
+        self._shared = dict(_shared_values(self._function))
+
+    def tensor(self, name: str, offset: str, rows: str, columns: str) -> None:
+        """Adds a tensor of the model."""
+        self._run.tensors[unquote(name)] = int(offset), int(rows), int(columns)
+
+    def worker(self, number: str, samples: str, vector: str, logged: str) -> None:
+        """Adds a worker."""
+        x = tensor_at(vector, self._run.size, self._type)
+        values = tensor_at(logged, max(1, len(self._run.logs)), "float64")
+        self._workers[int(number)] = Worker(self._run, int(number), int(samples), x, values)
+
+    def step(self, step: str, lr: str) -> list[int]:
+        """Starts a step. Returns the kind, bytes and checksum of what each worker yields."""
+        self._run.step, self._run.lr = int(step), float(lr)
+        self._round = 0
+        self._steps_here += 1
+        for number, worker in self._workers.items():
+            worker._calls.clear()
+            self._generators[number] = _as_generator(self._function, worker)
+        return self._advance(lambda number: None)
+
+    def pack(self, outbox: str, size: str, stride: str) -> None:
+        """Writes the workers' messages."""
+        memory = bytes_at(outbox, int(size))
+        for position, message in enumerate(self._messages.values()):
+            message.write(memory[position * int(stride) :])
+
+    def receive(self, *words: str) -> list[int]:
+        """Resumes each worker with its inbox. The words are the receiver, sender, weight and address of each edge."""
+        edges = {number: [] for number in self._workers}
+        for at in range(0, len(words), 4):
+            receiver, sender, weight, address = words[at : at + 4]
+            edges[int(receiver)].append((int(sender), float(weight), address))
+
+        def inbox(number: int) -> list:
+            vars(self._workers[number])["senders"] = tuple(sender for sender, _, _ in edges[number])
+            return [(weight, self._messages[number].read(address)) for _, weight, address in edges[number]]
+
+        return self._advance(inbox)
+
+    def mean(self, address: str) -> list[int]:
+        """Resumes each worker with the mean."""
+        return self._advance(lambda number: self._messages[number].read(address))
+
+    def interrupt(self, number: str) -> None:
+        """Raises an Error that says what a worker yields, from the line where it waits."""
+        message = self._messages[int(number)]
+        if message is None:
+            raise Error(f"worker {number} ends its step")
+        error = Error(f"worker {number} yields {message}")
+        self._generators[int(number)].throw(error)
+        raise error
+
+    def serialise(self, number: str) -> list[int]:
+        """Prepares a worker's state for write(), and returns its length in words."""
+        file = io.BytesIO()
+        torch.save(self._workers[int(number)]._state, file)
+        content = file.getvalue()
+        self._serialised = bytearray(len(content).to_bytes(WORD, "little") + content + bytes(-len(content) % WORD))
+        return [len(self._serialised) // WORD]
+
+    def write(self, address: str) -> None:
+        """Writes the state that serialise() has prepared."""
+        bytes_at(address, len(self._serialised)).copy_(torch.frombuffer(self._serialised, dtype=torch.uint8))
+
+    def restore(self, number: str, address: str, words: str) -> None:
+        """Reads a worker's state from a checkpoint."""
+        saved = bytearray(int(words) * WORD)
+        torch.frombuffer(saved, dtype=torch.uint8).copy_(bytes_at(address, len(saved)))
+        content = saved[WORD : WORD + int.from_bytes(saved[:WORD], "little")]
+        self._workers[int(number)]._state.update(torch.load(io.BytesIO(content), weights_only=True))
+
+    def _advance(self, received: Callable[[int], object]) -> list[int]:
+        reply = []
+        for number, generator in self._generators.items():
+            self._seed(number)
+            message = self._messages[number] = self._resume(generator, received(number))
+            if message is None:
+                reply += [END_OF_STEP, 0, 0]
+            else:
+                reply += [message.kind, message.bytes, zlib.crc32(str(message).encode())]
+        self._round += 1
+        self._require_nothing_shared()
+        return reply
+
+    def _resume(self, generator: Generator, value: object) -> Message | None:
+        try:
+            yielded = generator.send(value)
+        except StopIteration:
+            return None
+        try:
+            return Message(yielded, self._run.argument.dtype)
+        except Error as error:
+            fault = Error(str(error))
+        generator.throw(fault)  # for a traceback that shows the `yield`
+        raise fault
+
+    def _seed(self, number: int) -> None:
+        """Workers take turns with the global generators, so each turn starts from a seed of its own."""
+        key = f"{self._run.seed} {number} {self._run.step} {self._round}".encode()
+        seed = int.from_bytes(hashlib.blake2b(key, digest_size=8).digest(), "little")
+        torch.default_generator.manual_seed(seed)
+        random.seed(seed)
+        if "numpy.random" in sys.modules:
+            sys.modules["numpy.random"].seed(seed >> 32)  # PyTorch uses the lower half
+
+    def _require_nothing_shared(self) -> None:
+        """A changed global would be shared by the workers of one rank only, and would be missing in a checkpoint."""
+        is_power_of_two = self._steps_here & (self._steps_here - 1) == 0
+        if not is_power_of_two and self._steps_here % 64 != 0:
+            return
+        for name, value in _shared_values(self._function):
+            if self._shared.get(name) != value:
+                raise Error(
+                    f"the algorithm changes `{name}`, which the workers of a rank share and no checkpoint holds; "
+                    "keep values in w.state(), and draw from w.generator"
+                )
+
+
+def _as_generator(function: Callable, worker: Worker) -> Generator:
+    """An algorithm that never communicates may be a plain function."""
+    result = function(worker)
+    if inspect.isgenerator(result):
+        result = yield from result
+    if result is not None:
+        raise Error(f"algorithm() returns {describe_value(result)}, which would be ignored; assign the model to w.x")
+
+
+def _check_logs(names: object) -> tuple[str, ...]:
+    is_list = isinstance(names, (list, tuple))
+    if not is_list or not all(isinstance(name, str) and name.isascii() and name.isidentifier() for name in names):
+        raise Error(f"algorithm.logs must be a list of names made of letters, digits and underscores, not {names!r}")
+    return tuple(dict.fromkeys(names))
+
+
+def _shared_values(function: Callable) -> Iterator[tuple[str, object]]:
+    """Yields the name and a summary of each variable that outlives a call of the function."""
+    while isinstance(function, functools.partial):
+        yield from ((name, _summary(value)) for name, value in function.keywords.items())
+        function = function.func
+    yield "algorithm", _summary(function)
+    for name, value in getattr(function, "__globals__", {}).items():
+        if not name.startswith("__"):
+            yield name, _summary(value)
+
+
+def _summary(value: object, depth: int = 4) -> object:
+    """Returns something that differs after the value has changed. It does not look into modules."""
+    if isinstance(value, Tensor):
+        return id(value), value._version
+    if isinstance(value, torch.Generator):
+        return value is torch.default_generator or zlib.crc32(bytes(value.get_state().tolist()))
+    if isinstance(value, random.Random):
+        return hash(value.getstate())
+    if type(value).__module__.startswith("numpy"):
+        return _numpy_summary(value)
+    if isinstance(value, (bool, int, float, str)):
+        return repr(value)
+    if depth == 0 or inspect.ismodule(value) or type(value).__module__ == "logging":
+        return None
+    if isinstance(value, dict):
+        parts = list(value.values())
+    elif isinstance(value, (list, tuple, set, collections.deque)):
+        parts = list(value)
+    elif inspect.isfunction(value):
+        cells = [cell.cell_contents for cell in value.__closure__ or ()]
+        parts = [value.__defaults__, value.__kwdefaults__, vars(value), *cells]
+    else:
+        parts = [part for name, part in getattr(value, "__dict__", {}).items() if not name.startswith("__")]
+    return [_summary(part, depth - 1) for part in parts]
+
+
+def _numpy_summary(value: object) -> object:
+    if hasattr(value, "tobytes"):
+        return zlib.crc32(value.tobytes())
+    if hasattr(value, "bit_generator"):
+        return repr(value.bit_generator.state)
+    if hasattr(value, "get_state"):
+        _, words, position, *_ = value.get_state()
+        return zlib.crc32(words.tobytes()), position
+    return None

@@ -1,0 +1,184 @@
+"""Worker is the `w` of `def algorithm(w)`. bench/python/algorithms.md is the guide."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+import torch
+from torch import Tensor
+
+from skewbench import Error
+from skewbench.rank import Connection
+
+
+@dataclass
+class Run:
+    """What the workers of a rank share."""
+
+    rank: Connection
+    seed: int
+    workers: int
+    size: int  # of the whole flat vector, running statistics included
+    argument: Tensor  # a point or gradient for the rank
+    result: Tensor  # the rank's answer
+    logs: tuple[str, ...] = ()
+    tensors: dict[str, tuple[int, int, int]] = field(default_factory=dict)  # offset, rows and columns
+    step: int = 0
+    lr: float = 0.0
+
+
+@dataclass
+class Mean:
+    """The request of `yield w.mean(...)`."""
+
+    value: object
+
+
+def describe_value(value: object) -> str:
+    """Returns "float32[3, 4]" for a tensor, and the type of anything else."""
+    if isinstance(value, Tensor):
+        return f"{str(value.dtype).removeprefix('torch.')}{list(value.shape)}"
+    return f"a value of type {type(value).__name__}"
+
+
+class Worker:
+    """One worker, as its algorithm sees it. Vectors are flat tensors [d] on the host, like `x`.
+
+    Each of the model's tensors starts at a multiple of 16 in a vector, so up to 15 zeros may follow it. They count as
+    bytes when a vector is sent. They stay zero in `x`, and tensors() leaves them out.
+
+    Attributes:
+        id: from 0 to workers - 1.
+        samples: the number of its training samples.
+        statistics: batch norm's running statistics, as a flat tensor that may be empty. Change it in place.
+        senders: the ids of the in-neighbours, in the order of the last inbox.
+    """
+
+    def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
+        parameters = len(run.argument)
+        vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=())
+        vars(self).update(_run=run, _x=vector[:parameters], _logged=logged, _state={}, _calls=set())
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if name not in ("x", "statistics"):
+            raise Error(f"w.{name} cannot be set; keep a value between steps in w.state({name!r})")
+        target = getattr(self, name)
+        _require_like(target, value, f"w.{name}")
+        target.copy_(value.detach())
+
+    @property
+    def x(self) -> Tensor:
+        """The worker's parameters. Change them in place, or assign to them."""
+        return self._x.detach()  # requires_grad_() or set_() must not outlive this view
+
+    @property
+    def workers(self) -> int:
+        """The number of workers in the run."""
+        return self._run.workers
+
+    @property
+    def seed(self) -> int:
+        """--seed, for random numbers that all workers must share."""
+        return self._run.seed
+
+    @property
+    def step(self) -> int:
+        """The number of steps before this one."""
+        return self._run.step
+
+    @property
+    def lr(self) -> float:
+        """The learning rate of this step, after the schedule."""
+        return self._run.lr
+
+    @property
+    def generator(self) -> torch.Generator:
+        """Random numbers that depend only on the seed, the worker and the step. It is PyTorch's default generator."""
+        return torch.default_generator
+
+    def gradient(self, at: Tensor | None = None) -> Tensor:
+        """Returns the gradient on this step's batch, with weight decay, at `x` or at any other point.
+
+        A step has one batch. The first gradient on it gives the training loss and updates the running statistics.
+        Each one takes time on the virtual clock.
+
+        Raises:
+            Error: if `at` is not like `x`, or if it is omitted twice in a step, as if there were a second batch.
+        """
+        if at is None:
+            self._once("w.gradient()", "pass the point to use it again")
+            at = self._x
+        _require_like(self._x, at, "the point of w.gradient()")
+        self._run.argument.copy_(at.detach())
+        return self._ask("gradient")
+
+    def local_step(self, gradient: Tensor | None = None) -> Tensor:
+        """Returns where one step of the run's optimiser leads from `x`. It updates the momentum, but not `x`.
+
+        The step follows the worker's gradient at `x`, or the given one, which must include the weight decay.
+
+        Raises:
+            Error: if `gradient` is not like `x`, or at the second call in a step.
+        """
+        self._once("w.local_step()", "take one optimiser step")
+        if gradient is None:
+            return self._ask("local_step")
+        _require_like(self._x, gradient, "the gradient of w.local_step()")
+        self._run.argument.copy_(gradient.detach())
+        return self._ask("step_along")
+
+    def state(self, name: str, initial: Tensor | float | None = None) -> Tensor:
+        """Returns a tensor that this worker keeps between steps and in checkpoints. Change it in place.
+
+        The first call with a name declares it, as a copy of `initial`, or as zeros like `x`.
+        """
+        if not isinstance(name, str):
+            raise Error(f"w.state() needs a name, not {describe_value(name)}")
+        if name not in self._state:
+            if initial is None:
+                initial = torch.zeros_like(self._x)
+            self._state[name] = torch.as_tensor(initial).detach().clone()
+        return self._state[name]
+
+    def mean(self, *tensors: Tensor) -> Mean:
+        """`yield w.mean(h)` returns the exact mean of h over all workers, by an all-reduce on any topology.
+
+        Several tensors travel together, and come back as a tuple. They may have any shape, but the type of `x`.
+        """
+        return Mean(tensors[0] if len(tensors) == 1 else tensors)
+
+    def log(self, name: str, value: Tensor | float) -> None:
+        """Notes a number. Each evaluation stores the worker's latest as logged_NAME.
+
+        Raises:
+            Error: if the name is not declared, as in `algorithm.logs = ["norm"]` below the function.
+        """
+        if name not in self._run.logs:
+            names = [*self._run.logs, name]
+            raise Error(f"w.log({name!r}, ...) needs the line `algorithm.logs = {names}` below the function")
+        self._logged[self._run.logs.index(name)] = float(value)
+
+    def tensors(self, vector: Tensor) -> dict[str, Tensor]:
+        """Returns the model's tensors in a vector by name, as views [rows, columns]. A filter is a row."""
+        _require_like(self._x, vector, "the vector of w.tensors()")
+        views = {}
+        for name, (offset, rows, columns) in self._run.tensors.items():
+            views[name] = vector[offset : offset + rows * columns].view(rows, columns)
+        return views
+
+    def _once(self, call: str, advice: str) -> None:
+        if call in self._calls:
+            raise Error(
+                f"{call} is called twice in a step, but a step has one batch: {advice}, "
+                "and for local steps yield only if w.step % period == 0"
+            )
+        self._calls.add(call)
+
+    def _ask(self, question: str) -> Tensor:
+        self._run.rank.ask(question, self.id)
+        return self._run.result.clone()
+
+
+def _require_like(model: Tensor, value: object, what: str) -> None:
+    if not isinstance(value, Tensor) or value.shape != model.shape or not value.is_floating_point():
+        raise Error(f"{what} must be {describe_value(model)}, not {describe_value(value)}")

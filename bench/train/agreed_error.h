@@ -1,0 +1,25 @@
+// Errors that all ranks share. They end a run in order, whereas an error of one rank aborts the others.
+#pragma once
+
+#include "kernels/base/error.h"
+
+namespace skewbench::train {
+
+/// An error that all ranks throw with the same message, so one prints it and all exit. Any other error is local to one rank, and the other
+/// ranks may be waiting for that one.
+class AgreedError : public Error {
+ public:
+  using Error::Error;
+};
+
+/// Calls an action that fails on all ranks or on none, and rethrows its error as an AgreedError.
+template <class Action>
+auto agreed(Action action) {
+  try {
+    return action();
+  } catch (const Error& error) {
+    throw AgreedError(error.what());
+  }
+}
+
+}  // namespace skewbench::train
