@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -60,11 +60,14 @@ def all_curves(grid: Grid) -> list[Curve]:
     return sorted(curves, key=lambda curve: (curve.workers, grid.skews.index(curve.skew)))
 
 
-def draw(curves: list[Curve], across: Quantity, up: Quantity) -> plt.Figure | None:
-    """Draws a panel for each skew and number of workers. Returns None if no curve has a point."""
-    curves = [curve for curve in curves if _points(curve, across, up)[0].size]
-    if not curves:
+def draw(curves: list[Curve], across: Quantity, up: Quantity, levels: Sequence[Curve] = ()) -> plt.Figure | None:
+    """Draws a panel for each skew and number of workers. Returns None if no curve has a point.
+
+    Curves that are also in `levels` become horizontal lines at their last value.
+    """
+    if not any(_points(curve, across, up)[0].size for curve in curves):
         return None
+    curves = [curve for curve in curves if curve in levels or _points(curve, across, up)[0].size]
     has_several_sizes = len({curve.workers for curve in curves}) > 1
     by_title = defaultdict(list)
     for curve in curves:
@@ -78,7 +81,10 @@ def draw(curves: list[Curve], across: Quantity, up: Quantity) -> plt.Figure | No
     for panel, (title, members) in zip(panels, by_title.items()):
         panel.set_title(title)
         for curve in members:
-            _draw_curve(panel, curve, *_points(curve, across, up))
+            if curve in levels:
+                panel.axhline(up.over_seeds(curve.cell.runs)[:, -1].mean(), **curve.look)
+            else:
+                _draw_curve(panel, curve, *_points(curve, across, up))
     for panel in panels[::columns]:
         panel.set_ylabel(up.label)
 

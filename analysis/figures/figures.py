@@ -70,6 +70,10 @@ def _time_caption(grid: Grid) -> str:
     return text
 
 
+def _has_sent_nothing(curve: Curve) -> bool:
+    return all(case.finished and not case.run.payload_per_worker().any() for case in curve.cell.cases)
+
+
 def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
     """Draws the accuracy, or the loss if the task has no classes."""
     if grid.has_accuracy:
@@ -79,7 +83,10 @@ def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Draw
         up = Quantity("loss", lambda run: run.rows["loss_of_average"], log=not is_negative)
         title, caption = "Loss", "Loss of the averaged model."
     lines = curves.all_curves(grid)
-    figure = curves.draw(lines, across, up)
+    silent = [curve for curve in lines if across is PAYLOAD and _has_sent_nothing(curve)]
+    if silent:
+        remark += " A horizontal line is the final value of runs that sent nothing."
+    figure = curves.draw(lines, across, up, levels=silent)
     if figure is None:
         return None
     return Drawing(figure, f"{title} against {name}", f"{caption} {curves.legend_text(lines)} {remark}".strip())

@@ -29,6 +29,7 @@ SMALL_LOSS = 10.0  # points of accuracy; only the wording of the summary depends
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
+MOST_NAMED_RUNS = 3  # in a warning
 SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 
 CellText = Callable[[Cell], str]
@@ -188,13 +189,24 @@ def _sampling_notes(grid: Grid) -> list[str]:
 def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
     """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
     notes = _sampling_notes(grid) + _method_notes(grid) + _mark_notes(grid)
-    warnings = {run.environment.get("warning") for run in grid.runs}
-    notes += [f"WARNING: {warning}" for warning in sorted(filter(None, warnings))]
+    notes += _warning_notes(grid)
     for case in grid.cases:
         if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
             reason = f" ({case.reason})" if case.reason else ""
             notes.append(f"{case.state}: {case.name}{reason}")
     return notes + stored.notes(grid.cases) + sweep.notes
+
+
+def _warning_notes(grid: Grid) -> list[str]:
+    """Returns each warning once. It names its first runs, unless all runs have it."""
+    notes = []
+    for warning in sorted({run.environment.get("warning", "") for run in grid.runs} - {""}):
+        names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
+        where = ", ".join(names[:MOST_NAMED_RUNS])
+        if len(names) > MOST_NAMED_RUNS:
+            where += f" and {len(names) - MOST_NAMED_RUNS} more"
+        notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
+    return notes
 
 
 def _method_notes(grid: Grid) -> list[str]:

@@ -32,6 +32,14 @@ def test_a_band_spans_the_seeds_and_not_the_workers(runs):
     assert "means over 2 seeds; bands span the lowest to the highest seed" in drawing.caption
 
 
+def test_a_run_that_sends_nothing_is_a_level_against_bytes(runs):
+    runs.write([[0.1, 0.1], [0.7, 0.9]])
+    runs.write([[0.1, 0.1], [0.2, 0.4]], {"algorithm": "no_communication"}, payload_per_step=0)
+    drawing = figures.by_bytes(runs.grid())
+    assert drawing.figure.axes[0].lines[-1].get_ydata() == pytest.approx([30, 30])
+    assert "horizontal line" in drawing.caption
+
+
 def test_seeds_and_workers_have_their_own_bars(runs):
     write_two_seeds(runs)
     write_two_seeds(runs, "label:100")

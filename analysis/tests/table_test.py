@@ -10,6 +10,7 @@ from skewbench import paths
 from skewbench.analysis.report import layout, methods, result_table, table
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.tests.example_sweep import GOOD, NAN, ExampleSweep
 
 RISING = [[0.1, 0.1], [0.5, 0.7], [0.8, 0.9]]
@@ -175,6 +176,20 @@ def test_a_warning_is_shown_once(runs):
     for seed in ("1", "2"):
         runs.write(options={"seed": seed}, warning="a codec that diverges")
     assert runs.text().count("WARNING: a codec that diverges") == 1
+
+
+def test_a_warning_of_some_runs_names_them(runs):
+    runs.write(options={"seed": "1"})
+    runs.write(options={"seed": "2"}, warning="at chance level")
+    assert re.search(r"at chance level \(in train:\S*/seed2\S*\)", " ".join(runs.text().split()))
+
+
+def test_a_run_from_before_an_option_existed_is_no_seed_of_one_that_uses_it():
+    def outcome(case, **options):
+        return Outcome({"algorithm": "d_psgd", "skew": "iid", **options}, case, "PASSED", run=object())
+
+    cases = [outcome("train:a/seed1", seed="1"), outcome("train:a/seed2/clip-norm=1", seed="2", **{"clip-norm": "1"})]
+    assert "clip-norm" in result_table._row_options(cases)
 
 
 def test_missing_failed_and_unexpected_cases_are_all_shown(runs):
