@@ -42,7 +42,8 @@ def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTING
         values = grid.values(option)
         if len(values) != 1 or values[0] in ("", "own"):
             continue
-        if option == "init" and grid.values("norm") == ["own"]:  # a PyTorch task initialises its own model
+        is_from_file = values[0].startswith("file:")
+        if option == "init" and grid.values("norm") == ["own"] and not is_from_file:  # a task initialises its model
             continue
         parts.append(_setting_text(option, values[0]))
     title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name

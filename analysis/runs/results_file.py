@@ -106,6 +106,12 @@ class Run:
     def diverged(self) -> bool:
         return self.verdict == "DIVERGED"
 
+    def lacks_model(self, wanted: str | None) -> bool:
+        """Returns whether --save-model `wanted` would have stored a model that this run has not. None is "none"."""
+        if wanted in (None, "none") or self.diverged:
+            return False
+        return self.environment.get("save_model") not in (wanted, "all")
+
     @property
     def lowest_loss(self) -> float:
         """The loss at the optimum of quadratics, or NaN for any other task."""

@@ -128,6 +128,21 @@ def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) ->
     return _outcome_of_case(case, _best_run_per_case(runs, []).get(case.name), now)
 
 
+def missing_models(folder: Path, cases: list[Case]) -> list[str]:
+    """Returns a sentence for each case that has finished earlier, without the model that its `save-model` asks for."""
+    now = case_state.Folder(folder)
+    sentences = []
+    for case in cases:
+        wanted = case.options.get("save-model")
+        if wanted is None:
+            continue
+        outcome = find_case(folder, case, now)
+        if outcome.complete and outcome.run.lacks_model(wanted):
+            path = paths.relative(outcome.run.path)
+            sentences.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")
+    return sentences
+
+
 def _label_by_file(outcomes: list[Outcome]) -> None:
     """Sets the option "file" to the shortest part of the paths in which all of them differ."""
     files = [outcome.run.path for outcome in outcomes]

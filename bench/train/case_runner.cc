@@ -17,6 +17,7 @@
 #include "bench/train/results/build_hash.h"
 #include "bench/train/results/progress.h"
 #include "bench/train/results/result_file.h"
+#include "bench/train/results/saved_model.h"
 #include "bench/train/results/topology_facts.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
@@ -109,6 +110,7 @@ class TypedCaseRunner : public CaseRunner {
     progress_->headline(settings_.case_string);
     progress_->headline(summary());
     if (settings_.preflight) progress_->headline("preflight: " + preflight_);
+    if (!settings_.initial_model.empty()) progress_->headline("all workers start from the averaged model of " + settings_.initial_model);
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
     evaluations_ = evaluation_steps(trainer_.steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
@@ -157,6 +159,7 @@ class TypedCaseRunner : public CaseRunner {
     std::string warning = warning_between_averages();
     if (warning.empty()) warning = trainer_.algorithm().closing_warning();
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
+    if (settings_.save_model != "none") agreed([&] { save_models(settings_, data_, ctx_, *evaluator_, file_.get()); });
     finish("PASSED", "", warning);
   }
 
@@ -239,6 +242,7 @@ class TypedCaseRunner : public CaseRunner {
     if (trainer_.queue()) description.environment.emplace_back("cuda_streams", format(trainer_.queue()->streams()));
     if (trainer_.queue()) description.environment.emplace_back("cuda_graph", settings_.cuda_graph ? "on" : "off");
     if (settings_.preflight) description.environment.emplace_back("preflight", preflight_);
+    if (settings_.save_model != "none") description.environment.emplace_back("save_model", settings_.save_model);
     if (!past_.history.empty()) description.environment.emplace_back("continued", past_.history);
     if (!warning_.empty()) description.environment.emplace_back("warning", warning_);
     if (!settings_.variant.empty()) description.environment.emplace_back("variant", settings_.variant);

@@ -88,8 +88,7 @@ class Context {
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
-    memory().upload(initial_.data(), start.data(), layout_.size() * static_cast<int64_t>(sizeof(T)));
-    for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
+    start_from(start.data());
     gradients_.emplace_back(memory(), layout_.size());
     task.between_layers = [this] { exchange_.progress(); };
   }
@@ -297,6 +296,11 @@ class Context {
   std::function<void()> complete_models = [] {};
 
   // Used by the driver, not by algorithms.
+  /// Makes a vector on the host the initial one of all workers. Algorithms read it when they are constructed.
+  void start_from(const T* start) {
+    memory().upload(initial_.data(), start, layout_.size() * static_cast<int64_t>(sizeof(T)));
+    for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
+  }
   /// Collective. Returns of(i) for all workers. Unlike all_gather(), it counts neither bytes nor time.
   template <class Function>
   auto collect(Function of) {

@@ -64,6 +64,19 @@ EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
 }
 
 template <class T>
+const T* Evaluator<T>::average_model() {
+  return mean_of(models_);
+}
+
+/// Collective. Completes the workers' models first.
+template <class T>
+const T* Evaluator<T>::mean_of(const Vectors<T>& x) {
+  ctx_.complete_models();
+  const int n = ctx_.workers();
+  return mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
+}
+
+template <class T>
 std::vector<double> Evaluator<T>::accuracy_after_gossip(int64_t rounds, bool full) {
   const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::evaluation);
   const exchange::Exchange& training = ctx_.exchange();
@@ -90,9 +103,7 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   const Batch samples = full ? Batch{dataset_.test.count, dataset_.test.bytes().data(), dataset_.test.labels.data(), nullptr}
                              : Batch{std::ssize(subset_labels_), subset_samples_.data(), subset_labels_.data(), nullptr};
   const int n = ctx_.workers();
-  if (!at_start) ctx_.complete_models();
-  const T* mean = ctx_.initial();
-  if (!at_start) mean = mean_.combine(std::vector<double>(static_cast<std::size_t>(n), 1.0 / n), x);
+  const T* const mean = at_start ? ctx_.initial() : mean_of(x);
 
   EvaluationNumbers numbers;
   numbers.evaluated_samples = samples.count;

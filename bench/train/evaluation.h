@@ -31,6 +31,11 @@ class Evaluator {
 
   const std::vector<int32_t>& evaluated_workers() const { return evaluated_; }
 
+  const Vectors<T>& models() const { return models_; }  ///< whole after evaluate() or average_model()
+
+  /// Collective. Returns the mean of models(), as evaluate() scores it. It is valid until the next evaluation.
+  const T* average_model();
+
   /// Collective. Evaluates on the whole test set if `full`, otherwise on the subset. All ranks get the same result, and no bytes are
   /// counted. If test samples are assigned to workers, each worker is evaluated on its own. `at_start` skips the averaging, because all
   /// models are equal before the first step.
@@ -42,6 +47,7 @@ class Evaluator {
 
  private:
   EvaluationNumbers evaluate_models(const Vectors<T>& x, bool full, bool at_start);
+  const T* mean_of(const Vectors<T>& x);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
   std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
   Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples);

@@ -79,6 +79,7 @@ int run(int argc, char** argv) {
   try {
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.variant = line.variant;
+    settings.save_model = line.save_model;
     settings.preflight = line.preflight;
     settings.threads = line.threads;
     settings.cuda_graph = line.cuda_graph;

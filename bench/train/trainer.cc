@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "bench/train/python_algorithm.h"
+#include "bench/train/results/saved_model.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
 #include "kernels/device/device.h"
@@ -74,6 +75,7 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
     feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
                                        partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
     ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
+    if (!settings.initial_model.empty() && !settings.task) ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());
     if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
     ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
     if (const Streams* streams = feed_->streams()) {

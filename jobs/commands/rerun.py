@@ -35,6 +35,8 @@ def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Ru
     """Returns the new run, or None if it failed or was stopped. Only a failure leaves files: its log."""
     content = {"name": "rerun", "reason": "a comparison", "grid": [original.sweep_options()]}
     (case,) = SweepFile(content, overrides=overrides).sweep().cases
+    if case.options.get("save-model", "none") != "none":
+        raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")
     case.label = original.id
     folder = Path(tempfile.mkdtemp(prefix="skewbench_rerun_"))
     outcomes = runner.run([Task(case, folder)])

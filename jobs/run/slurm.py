@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.sweeps import case_state
 from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import Sweep
@@ -306,6 +307,8 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
     folder = Path(folder or WORK / "results/runs" / sweep.name).resolve()
     now = case_state.Folder(folder)
     due = [case for case in sweep.cases if now.state(now.find(case))[0] in case_state.DUE]
+    for sentence in sweep_cases.missing_models(folder, sweep.cases):
+        _note(sentence)
     if not due:
         print(f"{sweep.name}: nothing to submit; all {len(sweep.cases)} cases are done, running or queued")
         return

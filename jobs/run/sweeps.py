@@ -102,6 +102,8 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     outdated = sum(outcome.outdated for outcome in outcomes)
     if outdated:
         say(f"OUTDATED: {outdated} came from other sources; `sweep run --again all` replaces them")
+    for sentence in sweep_cases.missing_models(folder, sweep.cases):
+        runner.fail(sentence)
 
 
 def run_missing(runner: Runner, parts: list[Part]) -> None:

@@ -8,7 +8,7 @@ if not Path(__file__).with_name("jobs").is_dir():
     __path__.append(str(Path(__file__).resolve().parents[3]))
 
 # Names are imported on first use: a task needs no pandas, and reading results needs no PyTorch.
-_MODULES = {"TorchTask": "torch_task", "train": "runs", "read": "runs"}
+_MODULES = {"TorchTask": "torch_task", "train": "runs", "read": "runs", "load": "saved_model"}
 __all__ = ["Error", *_MODULES]
 
 

@@ -73,6 +73,8 @@ class TaskServer:
         self._arguments = parse_arguments(arguments)
         self._folder = folder
         self._synchronise = lambda: None
+        self._initial_model = None
+        self._model_writer = None
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Carries out a request, and waits for the device. The rank may then use the vectors on its own stream."""
@@ -80,10 +82,14 @@ class TaskServer:
         self._synchronise()
         return reply or ()
 
+    def _start_from(self, path):
+        self._initial_model = os.fsdecode(bytes.fromhex(path))
+
     def _load(self, seed, threads, device, precision="fp32"):
         torch = configure_pytorch(int(threads), device, precision)
         from skewbench.suite_data import Data
         from skewbench.task_runner import TaskRunner
+        from skewbench.torch_task import TorchTask
 
         if device != "cpu":
             self._synchronise = torch.cuda.synchronize
@@ -92,6 +98,10 @@ class TaskServer:
 
         self._data = Data(self._rank, self._seed, self._folder)
         task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
+        if self._initial_model and isinstance(task, TorchTask):
+            from skewbench import saved_model
+
+            saved_model.start_from(self._initial_model, task.model, task.loss)
         self._runner = TaskRunner(task, device)
         has_suite_data = task.train is self._data.train and task.test is self._data.test
         self._takes_images = has_suite_data and task.labels is None and task.test_labels is None
@@ -128,6 +138,20 @@ class TaskServer:
 
     def _evaluate(self, x, count, samples, labels):
         return self._runner.evaluate(tensor_at(x, self._size), self._read_batch(int(count), samples, labels))
+
+    def _savable(self):
+        from skewbench import saved_model
+
+        statistics = {name for name, kind, _, _ in self._runner.tensors if kind == "running_statistic"}
+        for prefix, module in self._runner.modules().items():
+            saved_model.require_savable(module, prefix, statistics)
+
+    def _save(self, x, path, group):
+        from skewbench import saved_model
+
+        if self._model_writer is None:
+            self._model_writer = saved_model.Writer(os.fsdecode(bytes.fromhex(path)))
+        self._model_writer.write(group, self._runner.modules(tensor_at(x, self._size)))
 
     def _read_batch(self, count, samples, labels):
         if self._takes_images:

@@ -119,11 +119,14 @@ class TaskRunner:
             batch = self._task.collate(list(zip(images, labels.tolist())))
         return batches.apply(lambda tensor: tensor.to(self._device), batch), count
 
-    def _forward(self, batch: object, is_training: bool) -> ForwardPass:
+    def _set_mode(self, is_training: bool) -> None:
         if is_training != self._is_training:
             self._is_training = is_training
             for module in self._modules.values():
                 module.train(is_training)
+
+    def _forward(self, batch: object, is_training: bool) -> ForwardPass:
+        self._set_mode(is_training)
         target = batches.target_of(batch)
         if target is None and self._task.loss is not None:
             raise Error(
@@ -184,6 +187,16 @@ class TaskRunner:
     def initial_parameters(self, out: Tensor) -> None:
         """Writes the model's initial values to the vector `out`, with zeros in the gaps."""
         self._flat.write_initial(out)
+
+    def modules(self, x: Tensor | None = None) -> dict[str, nn.Module]:
+        """Returns {"": model, "loss": loss, if it is a module}. With a vector `x`, they have its values.
+
+        They are then in training mode like new modules, so that adapters are not merged into the frozen weights.
+        """
+        if x is not None:
+            self._set_mode(is_training=True)
+            self._flat.bind(x)
+        return self._modules
 
     def batch(self, part: str, indices: Iterable[int]) -> Selection:
         """Selects samples. They are loaded on use, so that random transforms draw from the worker's key."""

@@ -111,6 +111,18 @@ void ResultFile::append_trajectory(std::span<const double> vectors) {
   append_to(trajectory_, vectors, "the trajectory of " + paths_.complete);
 }
 
+const std::string& ResultFile::unfinished_hdf5() {
+  if (hdf5_) return hdf5_->path();
+  auto partial = std::make_unique<PartialFile>(paths_.folder);
+  try {
+    create_hdf5(partial->path());
+  } catch (const Error& error) {
+    fail("cannot write {}: {}", paths_.complete, error.what());
+  }
+  hdf5_ = std::move(partial);
+  return hdf5_->path();
+}
+
 void ResultFile::finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges,
                         const std::string& warning) {
   require_lock();
@@ -129,14 +141,15 @@ void ResultFile::finish(const std::string& verdict, const std::string& reason, c
   const auto unmap = [bytes](double* start) { munmap(start, bytes); };
   const std::unique_ptr<double, decltype(unmap)> trajectory(static_cast<double*>(mapped), unmap);
 
-  const PartialFile partial(paths_.folder);
+  const std::string path = unfinished_hdf5();
+  const std::unique_ptr<PartialFile> partial = std::move(hdf5_);  // removes the file if this fails
   try {
-    write_hdf5(partial.path(), attributes_, run_, rows_, edges, {trajectory.get(), bytes / sizeof(double)});
+    write_hdf5(path, attributes_, run_, rows_, edges, {trajectory.get(), bytes / sizeof(double)});
   } catch (const Error& error) {
     fail("cannot write {}: {}", paths_.complete, error.what());
   }
-  sync_to_disk(partial.path());
-  rename_without_overwriting(partial.path(), paths_.complete);
+  sync_to_disk(path);
+  rename_without_overwriting(path, paths_.complete);
   sync_to_disk(paths_.folder.string());
   heartbeat_ = {};
   text_.reset();

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "bench/train/results/result_lock.h"
+#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 
@@ -67,6 +68,9 @@ class ResultFile {
   /// Appends the vectors of all workers after one step, [n, d]. They appear only in NAME.h5.
   void append_trajectory(std::span<const double> vectors);
 
+  /// Returns the path of the HDF5 file that finish() will complete and rename. The first call creates it. Callers may add groups.
+  const std::string& unfinished_hdf5();
+
   /// Writes NAME.h5 atomically and removes the text file. Throws, and keeps the text file, if NAME.h5 exists or cannot be written.
   /// `verdict` is PASSED or DIVERGED. `warning` is appended to the attribute environment/warning.
   void finish(const std::string& verdict, const std::string& reason, const std::vector<EdgeRow>& edges, const std::string& warning = "");
@@ -80,6 +84,7 @@ class ResultFile {
   std::vector<EvaluationRow> rows_;
   File text_{nullptr, std::fclose};
   File trajectory_{nullptr, std::fclose};  // an unlinked scratch file, because a trajectory may not fit in memory
+  std::unique_ptr<PartialFile> hdf5_;
   std::jthread heartbeat_;
 };
 

@@ -71,7 +71,10 @@ Attributes read_header(std::istream& file);
 /// Returns the complete rows of a text file, or nullopt if it is missing, is damaged or has another build hash.
 std::optional<std::vector<EvaluationRow>> read_rows(const std::string& path, const std::string& build);
 
-/// Creates or overwrites `path`. Throws if an array does not have the shape that `run` implies.
+/// Creates or overwrites `path` with an empty HDF5 file.
+void create_hdf5(const std::string& path);
+
+/// Adds the result to a file from create_hdf5(). Throws if an array does not have the shape that `run` implies.
 void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run, const std::vector<EvaluationRow>& rows,
                 const std::vector<EdgeRow>& edges, std::span<const double> trajectory);
 

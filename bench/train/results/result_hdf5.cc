@@ -61,14 +61,24 @@ void write_attribute(hid_t file, const std::filesystem::path& path, const std::s
   hdf5::check(H5Awrite(attribute, H5T_NATIVE_INT64, &number), "attribute '{}'", name);
 }
 
+/// The latest format has metadata checksums.
+Handle latest_format() {
+  hdf5::silence();
+  Handle access(H5Pcreate(H5P_FILE_ACCESS), H5Pclose);
+  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_LATEST, H5F_LIBVER_LATEST), "selecting the format");
+  return access;
+}
+
 }  // namespace
+
+void create_hdf5(const std::string& path) {
+  Handle file = hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, latest_format()), H5Fclose, "creating the file");
+  hdf5::check(file.close(), "creating the file");
+}
 
 void write_hdf5(const std::string& path, const Attributes& attributes, const RunDescription& run, const std::vector<EvaluationRow>& rows,
                 const std::vector<EdgeRow>& edges, std::span<const double> trajectory) {
-  hdf5::silence();
-  const Handle access(H5Pcreate(H5P_FILE_ACCESS), H5Pclose);
-  hdf5::check(H5Pset_libver_bounds(access, H5F_LIBVER_LATEST, H5F_LIBVER_LATEST), "selecting the format");  // it has metadata checksums
-  Handle file = hdf5::take(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, access), H5Fclose, "creating the file");
+  Handle file = hdf5::take(H5Fopen(path.c_str(), H5F_ACC_RDWR, latest_format()), H5Fclose, "opening the file");
   for (const char* group : {"config", "environment", "model", "partition", "recorded", "topology"})
     hdf5::take(H5Gcreate2(file, group, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose, "group '{}'", group);
 

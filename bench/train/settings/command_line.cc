@@ -25,6 +25,9 @@ const Option kTask = {"task", "",
 const OptionGroup kExecution = {
     "Execution (not part of the case)",
     {{"data", "", "Folder with the dataset and the files that options refer to."},
+     {"save-model", "none",
+      "Store trained models in the result: none | average | all (also every worker's). skewbench.load and --init file:PATH read them.",
+      kCommon},
      {"threads", "1", "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with --task."},
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
@@ -213,6 +216,9 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   const auto normal = [](const std::string& path) { return (std::filesystem::current_path() / path).lexically_normal(); };
   REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out), "--trace and --out must name different files, not both {}",
           line.out);
+  line.save_model = given["save-model"];
+  const std::vector<std::string> saved = {"none", "average", "all"};
+  if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
   line.preflight = given["preflight"] != "false";
   line.patience = parse_number(given["patience"], "--patience");
   REQUIRE(line.patience >= 0, "--patience must be a number of seconds, or 0 for no limit, not {}", line.patience);

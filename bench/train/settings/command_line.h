@@ -8,7 +8,7 @@ namespace skewbench::train {
 
 struct CommandLine {
   Options options;  ///< the case, which check_options() validates
-  std::string data, out, variant, trace;
+  std::string data, out, variant, trace, save_model;
   double patience = 0;
   int threads = 1, cuda_streams = 1;
   bool cuda_graph = true;

@@ -15,7 +15,8 @@ const std::vector<OptionGroup>& case_options() {
         {"model", "lenet", "Network. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
-         "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch (biases too)."},
+         "Initial parameters: published | fan-in (weights uniform in +-1/sqrt(inputs), for short runs) | pytorch (biases too) | "
+         "file:RESULT.h5 (every worker starts from the averaged model that --save-model has stored there)."},
         {"pixels", "standard",
          "Input range: standard (mean 0 and variance 1 per channel) | -1..1 | 0..1 | 0..255-mean (bytes minus the mean training image) | "
          "relaysum | imagenet (the fixed means and deviations of RelaySum's CIFAR-10 code, or of torchvision's networks)."},

@@ -193,7 +193,7 @@ TaskName read_task(TaskName task, Options& options, const std::string& data, boo
   };
   const auto is_default = [&](const char* name) { return options.text(name) == standard.text(name); };
   require(options.text("norm") == kOwn, "norm", "which defines its own layers");
-  require(is_default("init"), "init", "which initialises its own parameters");
+  require(is_default("init") || options.text("init").starts_with("file:"), "init", "which initialises its own parameters");
   require(is_default("kernels"), "kernels", "which uses PyTorch's kernels");
   require(options.text("running-stats") != "frozen", "running-stats", "whose module decides how it normalises");
   require(is_default("pixels") || dataset != kOwn, "pixels", "which has no --dataset");
@@ -251,7 +251,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
 
   REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
   std::map<std::string, std::string> located;
-  for (const char* name : {"dataset", "topology", "skew"}) {
+  for (const char* name : {"dataset", "topology", "skew", "init"}) {
     partitions::NamedValue value = partitions::name_by_content(options.text(name), data, is_only_named);
     options.set(name, value.name);
     located[name] = std::move(value.located);
@@ -310,7 +310,8 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   settings.kernels = parse_kernels(options.text("kernels"), settings.on_device);
   settings.kernels.precision = read_precision(settings);
   exchange::require_transport(options.text("exchange"), settings.on_device);
-  one_of(options, "init", {"published", "fan-in", "pytorch"});
+  if (options.text("init").starts_with("file:")) settings.initial_model = split_argument(located["init"]).argument;
+  else one_of(options, "init", {"published", "fan-in", "pytorch", "file:PATH"});
   one_of(options, "pixels", {"standard", "-1..1", "0..1", "0..255-mean", "relaysum", "imagenet"});
   REQUIRE(has_images || options.text("init") != "pytorch", "--init pytorch initialises layers; {} has none", options.text("model"));
   REQUIRE(has_images || options.text("pixels") == "standard", "--pixels {} scales images; {} has none", options.text("pixels"),

@@ -22,9 +22,10 @@ struct Settings {
   std::string case_string;
   std::string data;                            ///< the folder of --data, or empty
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
-  std::map<std::string, std::string> located;  ///< `dataset`, `topology` and `skew`, with file paths
+  std::map<std::string, std::string> located;  ///< `dataset`, `topology`, `skew` and `init`, with file paths
   std::optional<TaskName> task{};              ///< --task, with the path of its file
   std::optional<TaskName> algorithm_file{};    ///< --algorithm FILE.py, likewise
+  std::string initial_model{};                 ///< the path of --init file:PATH, or empty
   bool is_quadratics = false, has_images = true;
   std::string norm = "group";
   int64_t groups = 2;
@@ -46,6 +47,7 @@ struct Settings {
   std::optional<SpreadValues> stream{};  ///< samples per virtual second and worker; unset without --stream
   partitions::Augmentation augmentation;
   bool trajectory = false;
+  std::string save_model = "none";  ///< or average, or all; not part of the case
   bool preflight = false;           ///< not part of the case
   bool cuda_graph = true;           ///< a local step is one graph launch; not part of the case
   int cuda_streams = kCudaStreams;  ///< at most; not part of the case

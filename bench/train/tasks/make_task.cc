@@ -188,6 +188,22 @@ std::string content_digits(const partitions::Dataset& dataset) {
   return fmt::format("{:08x}", crc);
 }
 
+Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset) {
+  const auto& dims = dataset.shape.dims;
+  const double run_samples = settings.epochs.is_steps ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
+                                                      : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
+  const ModelOptions options{.input = {dims[0], dims[1], dims[2]},
+                             .classes = dataset.classes,
+                             .norm = settings.norm,
+                             .groups = settings.groups,
+                             .frozen_statistics = settings.hyper.freeze_statistics,
+                             .seed = settings.hyper.seed,
+                             .run_samples = run_samples};
+  Architecture architecture = make_architecture(settings.options.text("model"), options);
+  if (const std::string& init = settings.options.text("init"); init != "published") architecture.start_from_fan_in(init == "pytorch");
+  return architecture;
+}
+
 template <>
 std::unique_ptr<Task<double>> make_task(const Settings& settings, const partitions::Dataset&, Memory) {
   return std::make_unique<Quadratics>(quadratics_of(settings), parameters_of(settings).number("noise"), settings.hyper.seed);
@@ -201,17 +217,7 @@ std::unique_ptr<Task<float>> make_task(const Settings& settings, const partition
     return std::make_unique<CopyThroughTask>(std::move(task), memory);
   };
   if (!settings.has_images) return on_host(std::make_unique<Pca>(dims[0]));
-  const double run_samples = settings.epochs.is_steps ? settings.epochs.count * static_cast<double>(settings.hyper.batch)
-                                                      : settings.epochs.count * static_cast<double>(dataset.train.count) / settings.workers;
-  const ModelOptions options{.input = {dims[0], dims[1], dims[2]},
-                             .classes = dataset.classes,
-                             .norm = settings.norm,
-                             .groups = settings.groups,
-                             .frozen_statistics = settings.hyper.freeze_statistics,
-                             .seed = settings.hyper.seed,
-                             .run_samples = run_samples};
-  Architecture architecture = make_architecture(settings.options.text("model"), options);
-  if (const std::string& init = settings.options.text("init"); init != "published") architecture.start_from_fan_in(init == "pytorch");
+  Architecture architecture = architecture_of(settings, dataset);
   const InputTransform transform = input_transform(settings.options.text("pixels"), dataset);
   const Kernels kernels = settings.hyper.plain_loops ? Kernels::ref : Kernels::host;
   const auto ordered = [&](std::unique_ptr<Network> network) -> std::unique_ptr<Task<float>> {

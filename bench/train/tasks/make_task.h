@@ -12,6 +12,7 @@
 
 namespace skewbench::train {
 
+class Architecture;
 class PythonTask;
 struct InputTransform;
 struct Settings;
@@ -32,6 +33,9 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
 
 /// Returns a CRC-32 of all samples and labels as 8 hex digits. It skips file-backed samples, whose hash is in the case string.
 std::string content_digits(const partitions::Dataset& dataset);
+
+/// Returns the built-in network of a case with images.
+Architecture architecture_of(const Settings& settings, const partitions::Dataset& dataset);
 
 /// Creates the task. T must be float for networks and pca (vectors in `memory`), and double for quadratics (on the host).
 template <class T>

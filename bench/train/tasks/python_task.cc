@@ -45,11 +45,15 @@ uint64_t checksum_of(const void* data, int64_t bytes) {
   return crc32_z(0, static_cast<const Bytef*>(data), static_cast<std::size_t>(bytes));
 }
 
+/// Returns a path as one word of a request.
+std::string path_in_hex(const std::string& path) { return fmt::format("{:02x}", fmt::join(std::as_bytes(std::span(path)), "")); }
+
 }  // namespace
 
 PythonTask::PythonTask(const Settings& settings, int local_rank)
     : settings_(settings), is_on_gpu_(has_real_gpu(settings)), arena_(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE)),
       python_(settings.task->file, {"task", settings.task->file, settings.task->arguments, settings.data}, settings.threads) {
+  if (!settings.initial_model.empty()) call("start_from " + path_in_hex(settings.initial_model));
   std::istringstream reply =
       call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
                        is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu", settings.kernels.precision));
@@ -62,6 +66,7 @@ PythonTask::PythonTask(const Settings& settings, int local_rank)
   for (int64_t rows = 0, columns = 0; reply >> name >> kind >> rows >> columns;)
     offsets.push_back(layout_.tensor(layout_.add(name, tensor_kind_named(kind), rows, columns)).offset);
   call(fmt::format("place {} {}", layout_.size(), fmt::join(offsets, " ")));
+  if (settings.save_model != "none") call("savable");
 }
 
 partitions::Dataset PythonTask::take_dataset() {
@@ -123,6 +128,10 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
     for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5}) *sum += next_number(reply);
   }
   return sums;
+}
+
+void PythonTask::save_model(const float* parameters, const std::string& path, const std::string& group) {
+  call(fmt::format("save {} {} {}", share_parameters(parameters), path_in_hex(path), group));
 }
 
 /// Sends a request and returns the words of its reply. Until then, Python may ask questions about --dataset.

@@ -36,6 +36,9 @@ class PythonTask : public Task<float> {
   double loss_and_gradient(const float* parameters, const Batch& batch, float* gradient) override;
   Evaluation evaluate(const float* parameters, const Batch& samples) override;
 
+  /// Adds the module's state_dict at `parameters` to an HDF5 file, as the group `group`.
+  void save_model(const float* parameters, const std::string& path, const std::string& group);
+
  private:
   std::istringstream call(const std::string& request) const;
   std::string answer(const std::string& question, std::istream& words) const;
