@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import numbers
 import random
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -54,6 +55,9 @@ def collate(samples: Sequence, name: str = "sample") -> object:
     """
     first = samples[0]
     if isinstance(first, Mapping):
+        uneven = sorted({str(key) for sample in samples for key in set(sample) ^ set(first)})
+        if uneven:
+            raise Error(f"only some samples of a batch have {name}[{uneven[0]!r}], so add it to all or pass collate=")
         return {key: collate([sample[key] for sample in samples], f"{name}[{key!r}]") for key in first}
     if _is_numeric(first) or (hasattr(first, "shape") and not isinstance(first, str)):
         tensors = [torch.as_tensor(sample) for sample in samples]
@@ -84,6 +88,32 @@ def apply(function: Callable, batch: object) -> object:
     if isinstance(batch, (tuple, list)):
         return _like(batch, [apply(function, value) for value in batch])
     return batch
+
+
+def copy_of(value: object) -> object:
+    """Returns a deep copy of a tensor or any other object."""
+    return value.clone() if torch.is_tensor(value) else copy.deepcopy(value)
+
+
+def columns(batch: object, name: str = "") -> dict[str, object]:
+    """Returns the innermost values of a sample or batch, by names such as "mask", "sample[1]" or "extra.mask"."""
+    if isinstance(batch, Mapping):
+        parts = {f"{name}.{key}" if name else str(key): value for key, value in batch.items()}
+    elif isinstance(batch, (tuple, list)) and (
+        not name or any(isinstance(part, (Mapping, torch.Tensor)) for part in batch)
+    ):
+        parts = {f"{name or 'sample'}[{i}]": value for i, value in enumerate(batch)}
+    else:
+        return {name or "sample": batch}
+    return {path: leaf for key, value in parts.items() for path, leaf in columns(value, key).items()}
+
+
+def are_equal(a: object, b: object) -> bool:
+    """Returns whether the dense tensors of two batches are equal. NaN counts as 0."""
+    for x, y in zip(columns(a).values(), columns(b).values()):
+        if torch.is_tensor(x) and x.layout == torch.strided and not torch.equal(x.nan_to_num(), y.nan_to_num()):
+            return False
+    return True
 
 
 def target_key(keys: Container[str]) -> str | None:

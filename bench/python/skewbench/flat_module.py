@@ -1,16 +1,17 @@
-"""Runs one nn.Module on the flat vectors of many workers.
+"""Runs one nn.Module on the flat vectors of many workers, as if each had a module of its own.
 
 - A trainable parameter is a view of the worker's vector, and its .grad is a view of the gradient vector. It is a copy
-  instead if it is not float32, or if forward() writes to it.
-- A floating-point buffer that training changes is a running statistic. The module updates a copy of the worker's value.
-- Frozen parameters and all other buffers stay in the module. Workers share them, so integer buffers are reset after
-  each batch.
+  instead if it is not float32, or if the module writes to it.
+- A buffer, frozen parameter or counter that training changes is a running statistic. The module updates a copy of the
+  worker's value.
+- All else is put back after each batch, so the next one meets a fresh module. A module that would compute something
+  else without that is refused.
 """
 
 from __future__ import annotations
 
 import contextlib
-import warnings
+import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -19,14 +20,19 @@ from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _NormBase
 
 from skewbench import Error
+from skewbench.module_state import Modes, Snapshot, are_equal, joined, listed
+from skewbench.vector_entries import Counter, Parameter, Statistic
 
 STATISTIC_MOMENTUM = 0.1  # Options::statistic_momentum in kernels/sgd/sgd.h
+FIRST_RECHECK = 32  # training batches of a rank; the interval then doubles
+TOLERANCE, GPU_TOLERANCE = 1e-5, 1e-2  # between two passes; atomic additions have no fixed order
 
 
-def _equal(a: Tensor, b: Tensor) -> bool:
-    if a.layout != torch.strided:
-        return True  # sparse buffers, such as a graph's adjacency, count as constants
-    return torch.equal(a, b) or (a.shape == b.shape and torch.allclose(a, b, rtol=0, atol=0, equal_nan=True))
+class Replay(NamedTuple):
+    """One batch. load() seeds the global generators, always alike, and returns a copy for loss(batch, is_training)."""
+
+    load: Callable[[], object]
+    loss: Callable[[object, bool], Tensor]
 
 
 @contextlib.contextmanager
@@ -39,130 +45,135 @@ def _counting_writes_to_data():
         del torch.Tensor.data  # uncovers the base class's attribute
 
 
-def _warn(message: str) -> None:
-    warnings.warn(message, stacklevel=2)
+def _summary(value: object, depth: int = 3) -> list[float]:
+    """Returns a few numbers that differ if two values do. Objects of unknown types all look alike."""
+    if torch.is_tensor(value) and value.layout == torch.strided and not value.is_quantized:
+        magnitudes = value.detach().flatten().abs() if value.is_complex() else value.detach().flatten().float()
+        return [value.numel(), magnitudes.abs().sum().item(), magnitudes[::2].clamp(min=0).sum().item()]
+    if isinstance(value, (int, float)):
+        return [value]
+    if isinstance(value, (str, bytes)) or not hasattr(value, "__len__") or not hasattr(value, "__iter__"):
+        return []
+    members = value.values() if isinstance(value, dict) else value
+    if depth == 0 or torch.is_tensor(value) or getattr(value, "ndim", 1) == 0:
+        return []
+    return [len(value), *(number for member in members for number in _summary(member, depth - 1))]
 
 
-class _Location(NamedTuple):
-    """A tensor is the attribute `key` of `module`. `name` is its path from the top module."""
-
-    name: str
-    module: nn.Module
-    key: str
-    tensor: Tensor
+def _nearby(value: Tensor, generator: torch.Generator) -> Tensor:
+    """Returns other values of the same sign and size. Zeros, as in a new adapter, become small."""
+    noise = torch.rand(value.shape, generator=generator).to(value)
+    return torch.where(value == 0, 0.001 + 0.01 * noise, value * (0.95 + 0.1 * noise))
 
 
-class _Entry:
-    """A parameter or buffer, with its place in the module and its initial value."""
+class _Trace(NamedTuple):
+    """Summaries of what some batches gave, and of what the module held after the second."""
 
-    def __init__(self, location: _Location) -> None:
-        self.name, self.module, self.key, self.tensor = location
-        self.initial = self.tensor.detach().clone()
-        self.version = self.tensor._version
-        self.is_view = self.tensor.dtype == torch.float32
-        self.offset = None
-
-    def current(self) -> Tensor:
-        return getattr(self.module, self.key)
-
-    def is_written(self) -> bool:
-        return self.tensor._version != self.version or not _equal(self.current(), self.initial)
-
-    def is_resized(self) -> bool:
-        return getattr(self.current(), "shape", None) != self.initial.shape
-
-    def load(self, value: Tensor) -> None:
-        """Copies a value into the module, even if forward() has replaced the tensor."""
-        self.tensor.data.copy_(value)
-        if self.current() is not self.tensor:
-            setattr(self.module, self.key, self.tensor)
-        if self.tensor.grad_fn is not None:
-            self.tensor.detach_()
-
-    def view(self, vector: Tensor) -> Tensor:
-        """Returns the tensor's range of a vector. Channels-last filters keep their order, as the suite's own have."""
-        flat = vector[self.offset : self.offset + self.initial.numel()]
-        if self.initial.is_contiguous(memory_format=torch.channels_last):
-            view = flat.as_strided(self.initial.shape, self.initial.stride())
-        else:
-            view = flat.view(self.initial.shape)
-        return view.data  # with a version counter of its own
-
-    def parameter_kind(self) -> str:
-        is_in_norm_layer = any("Norm" in base.__name__ for base in type(self.module).__mro__)
-        if is_in_norm_layer and self.initial.squeeze().dim() <= 1:
-            return "norm_shift" if self.key in ("bias", "beta", "shift") else "norm_scale"
-        return "weight" if self.initial.dim() > 1 else "bias"
-
-    def describe(self, kind: str) -> tuple[str, str, int, int]:
-        rows = self.initial.shape[0] if self.initial.dim() else 1
-        return self.name, kind, rows, self.initial.numel() // rows
-
-    def is_statistic(self) -> bool:
-        # The probe may have skipped a norm layer, as stochastic depth does.
-        is_tracked = isinstance(self.module, _NormBase) and self.module.training and self.key.startswith("running_")
-        return self.tensor.is_floating_point() and (is_tracked or self.is_written())
+    results: list[float]
+    state: dict[str, list[float]]
 
 
 class FlatModule:
-    """Binds modules, given as {name prefix: module}, to flat float32 vectors.
+    """Binds modules, given as {name prefix: module}, to flat float32 vectors. `modes` switches the same modules.
 
-    `probe()` runs a forward pass in training mode. It reveals which tensors training writes to, and is then undone.
+    The constructor replays two batches of different sizes at two vectors, to learn what the modules change. It raises
+    Error if workers cannot share them. A value of `modules` may also be a loss that is no nn.Module.
 
     Attributes:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
         constants: the frozen parameters and the buffers that stay in the module.
+        notes: sentences for the log.
     """
 
-    def __init__(self, modules: dict[str, nn.Module], probe: Callable[[], None], allow_unused: bool) -> None:
-        self._modules = modules
+    def __init__(self, modules: dict[str, object], modes: Modes, probes: Sequence[Replay], allow_unused: bool) -> None:
+        self._modules = {prefix: module for prefix, module in modules.items() if isinstance(module, nn.Module)}
+        self._modes = modes
         self._allow_unused = allow_unused
         self._views = {}  # by the address of a vector
-        cumulative_norms = []  # their running statistics depend on the number of batches so far
-        for layer in nn.ModuleList(modules.values()).modules():
+        self._is_bound = False
+        self._batches = 0
+        for _, layer in self._layers():
             if isinstance(layer, nn.RNNBase):
                 layer.flatten_parameters = lambda: None  # would move the weights into a buffer of cuDNN's
-            if isinstance(layer, _NormBase) and layer.track_running_stats and layer.momentum is None:
-                layer.num_batches_tracked.zero_()
-                cumulative_norms.append(layer)
-        self._parameters = [_Entry(location) for location in self._trainable()]
+        self._build(modules, probes[0])
+        self._parameters = [Parameter(name, layer, key) for name, layer, key in self._trainable()]
         self._check_parameters()
-        buffers = self._buffers()
+        for entry in self._parameters:
+            entry.initial = self._snapshot.tensors.pop(id(entry.tensor)).value
+        self._tolerance = GPU_TOLERANCE if self._parameters[0].initial.is_cuda else TOLERANCE
+        self._statistics = []
+        self._written = {}  # the saved tensors that some batch writes to, by id
+        self._harmless = set()  # the attributes that training may change
 
-        with _counting_writes_to_data():
-            probe()
-        self._calls_per_batch = [(norm, max(int(norm.num_batches_tracked), 1)) for norm in cumulative_norms]
-        self._check_shapes()
-        known = {entry.name for entry in buffers}
-        buffers += [entry for entry in self._buffers() if entry.name not in known]
-        self._copy_written_parameters()
-        self._classify([entry for entry in buffers if not entry.is_resized()])  # the others are caches
-        self.tensors = [entry.describe(entry.parameter_kind()) for entry in self._parameters]
-        self.tensors += [entry.describe("running_statistic") for entry in self._statistics]
+        generator = torch.Generator().manual_seed(0)
+        first = [entry.initial for entry in self._parameters]
+        second = [_nearby(value, generator) for value in first]
+        self._discover(first, second, *probes)
+        steps = [(first, probes[0]), (second, probes[0]), (first, probes[1]), (second, probes[0])]
+        self._verify(steps, [entry.initial for entry in self._statistics])
+        self._set_parameters(first)
 
-    def _walk(self, table: str) -> Iterator[_Location]:
-        """Yields the "_parameters" or "_buffers" of all layers. A tied tensor appears once."""
-        seen = set()
+        self._constants = [saved for key, saved in self._snapshot.tensors.items() if key not in self._written]
+        for saved in self._constants:
+            saved.keep_a_sample()
+        statistics = {entry.name for entry in self._statistics}
+        outside = [(name, key, table[key]) for name, _, table, key in self._untrained() if name not in statistics]
+        self.constants = [tensor for _, key, tensor in outside if key != "num_batches_tracked"]
+        self.tensors = [entry.describe() for entry in self._parameters + self._statistics]
+        self.notes = []
+        if self._snapshot.generators:
+            self.notes.append(f"the generator {listed(self._snapshot.generators)} is seeded anew for each batch")
+
+    def _layers(self) -> Iterator[tuple[str, nn.Module]]:
         for prefix, module in self._modules.items():
-            for path, layer in module.named_modules(prefix=prefix):
-                for key, tensor in getattr(layer, table).items():
-                    if tensor is None or id(tensor) in seen:
-                        continue
+            yield from module.named_modules(prefix=prefix)
+
+    def _walk(self, table: str) -> Iterator[tuple[str, nn.Module, str, Tensor]]:
+        """Yields name, layer, key and tensor for the "_parameters" or "_buffers". A tied tensor appears once."""
+        seen = set()
+        for path, layer in self._layers():
+            for key, tensor in getattr(layer, table).items():
+                if tensor is not None and id(tensor) not in seen:
                     seen.add(id(tensor))
-                    name = f"{path}.{key}" if path else key
-                    if nn.parameter.is_lazy(tensor):
-                        raise Error(f"{name} has no shape, because forward() does not call its lazy module")
-                    if tensor.numel():
-                        yield _Location(name, layer, key, tensor)
+                    yield joined(path, key), layer, key, tensor
 
-    def _trainable(self) -> list[_Location]:
-        return [location for location in self._walk("_parameters") if location.tensor.requires_grad]
+    def _trainable(self) -> list[tuple[str, nn.Module, str]]:
+        found = self._walk("_parameters")
+        return [(name, layer, key) for name, layer, key, tensor in found if tensor.requires_grad and tensor.numel()]
 
-    def _buffers(self) -> list[_Entry]:
-        """Frozen parameters are included, because training may change them too, as it does a mean teacher's."""
-        frozen = [location for location in self._walk("_parameters") if not location.tensor.requires_grad]
-        locations = [*self._walk("_buffers"), *frozen]
-        return [_Entry(location) for location in locations if location.key != "num_batches_tracked"]
+    def _untrained(self) -> Iterator[tuple[str, nn.Module, dict, str]]:
+        """Yields buffers and frozen parameters. Training may change the latter too, as it does a mean teacher's."""
+        for name, layer, key, _ in self._walk("_buffers"):
+            yield name, layer, layer._buffers, key
+        for name, layer, key, tensor in self._walk("_parameters"):
+            if not tensor.requires_grad:
+                yield name, layer, layer._parameters, key
+
+    def _build(self, roots: dict[str, object], probe: Replay) -> None:
+        """Lets the first batch create parameters, as lazy modules do, and then takes the snapshot."""
+
+        def lazy_tensors():
+            tensors = [*self._walk("_parameters"), *self._walk("_buffers")]
+            return {name: layer for name, layer, _, tensor in tensors if nn.parameter.is_lazy(tensor)}
+
+        def trainable_names():
+            return [name for name, _, _, tensor in self._walk("_parameters") if tensor.requires_grad]
+
+        self._snapshot = Snapshot(roots)
+        lazy, names = lazy_tensors(), trainable_names()
+        self._run(probe, is_training=True)
+        for name in lazy_tensors():
+            raise Error(f"{name} has no shape, because forward() does not call its lazy module")
+        for saved in self._snapshot.tensors.values():
+            if saved.is_written():
+                saved.restore()
+        if not lazy and names == trainable_names():
+            self._snapshot.restore_attributes()
+            return
+        for layer in lazy.values():
+            if isinstance(layer, _NormBase):
+                layer.reset_running_stats()
+        self._snapshot = Snapshot(roots)
 
     def _check_parameters(self) -> None:
         if not self._parameters:
@@ -178,35 +189,186 @@ class FlatModule:
                     f"parameters {other} and {entry.name} share memory, but tied weights must be the same nn.Parameter"
                 )
 
-    def _copy_written_parameters(self) -> None:
-        """A parameter that the probe wrote to cannot be a view, because only the algorithm may change a vector."""
-        for entry in self._parameters:
-            entry.tensor.grad = None
-            if entry.is_written():
-                _warn(f"forward() writes to parameter {entry.name}; the change lasts for one batch only")
-                entry.is_view = False
-                entry.load(entry.initial)
+    def _discover(self, first: list[Tensor], second: list[Tensor], batch: Replay, other_batch: Replay) -> None:
+        """Finds out which tensors and numbers the module writes to, and which of them are running statistics."""
+        aliases = self._aliases()
+        original = {name: table[key] for name, _, table, key in self._untrained()}
 
-    def _classify(self, buffers: list[_Entry]) -> None:
-        """Tells running statistics from constants, and undoes the probe's changes to both."""
-        self._statistics = []
-        self._watched = []
-        self.constants = []
-        for entry in buffers:
-            if not entry.is_statistic():
-                self.constants.append(entry.tensor)
-                # A frozen backbone is too large to compare after every batch.
-                if not isinstance(entry.tensor, nn.Parameter):
-                    self._watched.append(entry)
-            elif entry.initial.isfinite().all():
-                self._statistics.append(entry)
+        for _, layer, table, key in self._untrained():
+            if isinstance(layer, _NormBase) and layer.training and key == "num_batches_tracked":
+                self._written[id(table[key])] = self._snapshot.tensors[id(table[key])]  # even if the probes skip it
+
+        self._observe(second, other_batch, is_training=True)
+        other_values = {name: table[key].detach().clone() for name, _, table, key in self._changed_buffers(original)}
+        self._reset()
+        self._observe(first, batch, is_training=True)
+        for name in aliases.keys() - self._snapshot.changes().keys():
+            raise Error(f"{name} shares memory with parameter {aliases[name]}, so derive it inside forward() instead")
+        self._statistics = self._buffer_statistics(original, other_values)
+        numbers = {name: table[key] for name, (table, key) in self._snapshot.numbers.items() if key in table}
+        self._observe(first, batch, is_training=True)
+        counters = {name: type(value) is int for name, value in numbers.items() if self._has_counted(name, value)}
+        self._reset()
+        for name, is_integer in counters.items():
+            self._statistics.append(Counter(name, *self._snapshot.numbers[name], is_integer, first[0].device))
+        self._observe(second, batch, is_training=False)
+        self._reset()
+
+    def _has_counted(self, name: str, before: object) -> bool:
+        table, key = self._snapshot.numbers[name]
+        now = table.get(key)
+        return all(type(value) in (int, float) and math.isfinite(value) for value in (before, now)) and now != before
+
+    def _aliases(self) -> dict[str, str]:
+        """Returns the tensors that share a parameter's memory. They would not follow it to a worker's vector."""
+        owners = {entry.tensor.untyped_storage().data_ptr(): entry for entry in self._parameters}
+        aliases = {}
+        for saved in self._snapshot.tensors.values():
+            entry = owners.get(saved.tensor.untyped_storage().data_ptr())
+            if entry and 0 <= saved.tensor.data_ptr() - entry.tensor.data_ptr() < entry.bytes():
+                aliases[saved.name] = entry.name
+        return aliases
+
+    def _observe(self, parameters: list[Tensor], batch: Replay, is_training: bool) -> None:
+        """Runs a forward pass, and notes what it writes to."""
+        self._set_parameters(parameters)
+        with _counting_writes_to_data():
+            self._run(batch, is_training)
+        if is_training:
+            self._check_shapes()
+        for entry, value in zip(self._parameters, parameters):
+            entry.note_write(value, is_training)
+        self._written.update((key, saved) for key, saved in self._snapshot.tensors.items() if saved.is_written())
+
+    def _run(self, batch: Replay, is_training: bool) -> Tensor:
+        samples = batch.load()
+        self._snapshot.seed_generators()
+        return batch.loss(samples, is_training)
+
+    def _changed_buffers(self, original: dict[str, Tensor]) -> Iterator[tuple[str, nn.Module, dict, str]]:
+        for name, layer, table, key in self._untrained():
+            tensor = table[key]
+            is_norm = isinstance(layer, _NormBase) and layer.training
+            if is_norm and key == "num_batches_tracked" and type(layer).forward.__module__.startswith("torch.nn."):
+                is_changed = layer.momentum is None  # otherwise nothing reads it
+            elif is_norm and key.startswith("running_"):
+                is_changed = True  # the probe may have skipped the layer, as stochastic depth does
             else:
+                is_changed = tensor is not original.get(name) or id(tensor) in self._written
+            if is_changed and tensor.layout == torch.strided and tensor.numel():
+                yield name, layer, table, key
+
+    def _buffer_statistics(self, original: dict[str, Tensor], other_values: dict[str, Tensor]) -> list[Statistic]:
+        """Tells running statistics from caches, after a training batch. `other_values` are those after another."""
+        statistics = []
+        resized = []
+        for name, layer, table, key in self._changed_buffers(original):
+            value, saved = table[key], self._snapshot.tensors.get(id(original.get(name)))
+            if saved:
+                self._written[id(saved.tensor)] = saved
+            entry = Statistic(name, layer, table, key, value, saved)
+            other = other_values.get(name, value)
+            if saved and saved.value.shape == value.shape:
+                is_constant_mask = not value.isfinite().all() and are_equal(value, other)
+                if not is_constant_mask:
+                    statistics.append(entry)
+            elif other.shape == value.shape and not are_equal(value, other):
+                statistics.append(entry)
+            elif other.shape == value.shape and saved:
+                resized.append(entry)
+        layers = {entry.owner for entry in statistics if entry.starts_unset}  # a layer resizes its buffers together
+        return statistics + [entry for entry in resized if entry.owner in layers]
+
+    def _verify(self, steps: list[tuple[list[Tensor], Replay]], statistics: list[Tensor]) -> None:
+        """Raises Error unless a module that is reset before each batch computes what an undisturbed one does.
+
+        A step is the parameters and a batch. The first two have the same batch, and the last is also evaluated.
+        """
+        own = self._trace(steps, statistics, resets=False)
+        fresh = self._trace(steps, statistics, resets=True)
+        names = [name for name in own.state if not self._agree(own.state[name], fresh.state.get(name, []))]
+        if not self._agree(own.results, fresh.results):
+            if not self._agree(fresh.results, self._trace(steps, statistics, resets=True).results) or not own.state:
                 raise Error(
-                    f"training changes buffer {entry.name}, but a running statistic must start with finite values"
+                    "the same batch and parameters give different results, so the task keeps state in a global "
+                    "variable, a class, a closure or a generator; keep it in a buffer of the model instead"
                 )
-        self.release()
+            names = names or list(own.state)
+        if names:
+            raise Error(
+                f"the model carries {listed(names)} from one batch to the next, which a rank's workers would share; "
+                "compute it anew in each forward(), or keep it in a buffer of fixed shape that every batch writes to"
+            )
+
+    def _agree(self, a: list[float], b: list[float]) -> bool:
+        def is_close(x, y):
+            return math.isclose(x, y, rel_tol=self._tolerance) or (math.isnan(x) and math.isnan(y))
+
+        return len(a) == len(b) and all(map(is_close, a, b))
+
+    def _trace(self, steps: list[tuple[list[Tensor], Replay]], statistics: list[Tensor], resets: bool) -> _Trace:
+        trace = _Trace([], {})
+        passes = [(*step, True) for step in steps] + [(*steps[-1], False)]
+        for number, (parameters, batch, is_training) in enumerate(passes):
+            if resets or number == 0:
+                self._reset()
+                self._set_parameters(parameters)
+                self._set_statistics(statistics)
+            else:
+                for entry, value in zip(self._parameters, parameters):
+                    entry.tensor.detach().copy_(value)  # as an optimiser does
+            loss = self._run(batch, is_training)
+            trace.results.append(loss.item())
+            if not is_training:
+                break
+            trace.results.append(self._gradient_norm(loss))
+            statistics = [entry.read(old) for entry, old in zip(self._statistics, statistics)]
+            trace.results.extend(_summary(statistics))
+            self._harmless.update(self._snapshot.changes())
+            if number == 1:
+                trace.state.update((name, _summary(value)) for name, value in self._changes().items())
+        self._reset()
+        return trace
+
+    def _gradient_norm(self, loss: Tensor) -> float:
+        if loss.requires_grad:
+            loss.backward()
+        norms = []
+        for entry in self._parameters:
+            if entry.tensor.grad is not None:
+                norms.append(entry.tensor.grad.to_dense().float().norm().item())
+            entry.tensor.grad = None
+        return math.hypot(*norms)
+
+    def _changes(self) -> dict[str, object]:
+        """Returns what a batch has left in the module, apart from the running statistics."""
+        changes = {saved.name: saved.tensor for saved in self._written.values() if saved.is_written()}
+        changes.update(self._snapshot.changes())
         for entry in self._statistics:
-            entry.load(entry.initial)
+            changes.pop(entry.name, None)
+        return {name: value for name, value in changes.items() if not name.endswith("num_batches_tracked")}
+
+    def _set_parameters(self, values: list[Tensor]) -> None:
+        for entry, value in zip(self._parameters, values):
+            entry.tensor.grad = None
+            entry.bind(value, copies=True)
+
+    def _set_statistics(self, values: list[Tensor]) -> None:
+        """A layer keeps its own unset buffers as long as the vector has only zeros for them."""
+        pairs = list(zip(self._statistics, values))
+        started = {entry.owner for entry, value in pairs if entry.starts_unset and value.any()}
+        for entry, value in pairs:
+            if not entry.starts_unset or entry.owner in started:
+                entry.load(value)
+
+    def _reset(self) -> None:
+        self._is_bound = False
+        self._modes.set(True)
+        self._snapshot.restore_attributes()
+        for saved in self._written.values():
+            saved.restore()
+        for entry in self._parameters:
+            entry.tensor.requires_grad = True
 
     def place(self, offsets: Sequence[int]) -> None:
         """Sets the first element of each of `tensors` in a flat vector."""
@@ -229,29 +391,22 @@ class FlatModule:
         for entry in self._parameters + self._statistics:
             entry.view(out).copy_(entry.initial)
 
-    def bind(self, x: Tensor, steps: int = 0) -> None:
-        """Makes the module that of a worker with the vector x, after `steps` batches."""
+    def bind(self, x: Tensor) -> None:
+        """Makes the module that of a worker with the vector x, in training mode."""
+        if self._is_bound:
+            self._reset()
+        self._is_bound = True
         parameters, statistics = self._views_of(x)
         for entry, view in zip(self._parameters, parameters):
-            entry.tensor.data = view if entry.is_view else view.to(entry.initial.dtype, copy=True)
-            entry.version = entry.tensor._version
-        for entry, view in zip(self._statistics, statistics):
-            entry.load(view)
-        for norm, calls in self._calls_per_batch:
-            norm.num_batches_tracked.fill_(steps * calls)
+            entry.bind(view, copies=entry.is_written)
+        self._set_statistics(statistics)
 
-    def check(self) -> None:
-        """Follows a forward pass. Raises Error if it changed something that the layout has no place for."""
-        self._check_shapes()
-        for entry in self._parameters:
-            if entry.is_view and entry.tensor._version != entry.version:
-                raise Error(f"forward() wrote to parameter {entry.name}, which only the algorithm may change")
-        for entry in self._statistics:
-            if entry.is_resized():
-                raise Error(f"running statistic {entry.name} no longer has the shape {tuple(entry.initial.shape)}")
+    def seed_generators(self) -> None:
+        """Seeds the modules' own generators from the global one of `random`."""
+        self._snapshot.seed_generators()
 
     def _check_shapes(self) -> None:
-        found = {location.name: location.tensor for location in self._trainable()}
+        found = {name: layer._parameters[key] for name, layer, key in self._trainable()}
         for entry in self._parameters:
             tensor = found.pop(entry.name, None)
             if tensor is not None and tensor.shape != entry.initial.shape:
@@ -267,22 +422,43 @@ class FlatModule:
 
     def release(self) -> None:
         """Ends a batch, so that the next worker sees nothing of it. Raises Error if a constant has changed."""
-        for entry in self._watched:
-            if entry.is_resized() or _equal(entry.current(), entry.initial):
-                continue
-            if entry.tensor.is_floating_point():
+        for entry in self._parameters:
+            entry.check_vector()
+        for saved in self._constants:
+            if saved.is_written():
                 raise Error(
-                    f"buffer {entry.name} changed, but a running statistic must be written in the first training batch"
+                    f"{saved.name} changed, but a running statistic must be a buffer that the first training batch "
+                    "writes to, if only with add_(0)"
                 )
-            _warn(f"buffer {entry.name} is reset after every batch; make it floating-point to give each worker its own")
-            entry.load(entry.initial)
+        self._reset()
 
-    def backward(self, loss: Tensor, x: Tensor, out: Tensor) -> None:
-        """Writes the gradient and the batch's statistics to `out`. Raises Error if a parameter gets no gradient."""
-        gradients, statistics = self._views_of(out)
+    def finish_training(self, loss: Tensor, x: Tensor, out: Tensor, batch: Replay) -> None:
+        """Follows a forward pass in training. Writes the gradient and the batch's statistics to `out`, and releases.
+
+        Raises Error if a parameter gets no gradient, or if the batch changed something that a vector has no place for.
+        """
+        self._check_shapes()
+        parameters, old_statistics = self._views_of(x)
+        for entry, view in zip(self._parameters, parameters):
+            entry.check_mask(view)
+        self._backward(loss, out)
+        # The optimiser computes old + STATISTIC_MOMENTUM (s - old). This s makes that the module's own update, whatever
+        # its rule is. For batch norm with the default momentum, s is the batch's mean or variance.
+        for entry, old, view in zip(self._statistics, old_statistics, self._views_of(out)[1]):
+            torch.lerp(old, entry.read(old), 1 / STATISTIC_MOMENTUM, out=view)
+        changes = self._snapshot.changes().keys() - {entry.name for entry in self._statistics}
+        self.release()
+        # A batch may change more than the probes did, and what was harmless may begin to matter after a warm-up.
+        self._batches += 1
+        is_due = self._batches >= FIRST_RECHECK and math.log2(self._batches).is_integer()
+        if changes and (is_due or not changes <= self._harmless):
+            self._verify([(parameters, batch)] * 2, old_statistics)
+
+    def _backward(self, loss: Tensor, out: Tensor) -> None:
+        gradients, _ = self._views_of(out)
         out.zero_()
         for entry, view in zip(self._parameters, gradients):
-            entry.tensor.grad = view if entry.is_view else None
+            entry.tensor.grad = view if entry.initial.dtype == torch.float32 else None
         versions = [view._version for view in gradients]
         if loss.requires_grad:
             loss.backward()
@@ -298,8 +474,3 @@ class FlatModule:
                 f"parameter {unused[0]}{others} got no gradient, "
                 "so set requires_grad=False or pass find_unused_parameters=True"
             )
-        # The optimiser computes old + STATISTIC_MOMENTUM (s - old). This s makes that the module's own update, whatever
-        # its rule is. For batch norm with the default momentum, s is the batch's mean or variance.
-        _, old_statistics = self._views_of(x)
-        for entry, old, view in zip(self._statistics, old_statistics, statistics):
-            torch.lerp(old, entry.current().detach().float(), 1 / STATISTIC_MOMENTUM, out=view)

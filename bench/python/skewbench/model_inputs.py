@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import torch
 from torch import nn
+from torch.overrides import TorchFunctionMode
 
 from skewbench import Error, batches
 from skewbench.torch_task import TorchTask
+
+
+class _Reads(TorchFunctionMode):
+    """Collects the ids of the tensors that PyTorch's functions and methods receive."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.ids = set()
+
+    def __torch_function__(self, function, types, args=(), kwargs=None):
+        self.ids.update(map(id, batches.columns([*args, kwargs or {}]).values()))
+        return function(*args, **(kwargs or {}))
 
 
 class ModelCaller:
@@ -17,6 +31,7 @@ class ModelCaller:
 
     def __init__(self, task: TorchTask) -> None:
         self._model = task.model
+        self._passed = None  # the ids of what the model has received, while describe_dropped() runs
         self._model_computes_loss = task.loss is None
         self._split_column = task.labels if isinstance(task.labels, str) else None
 
@@ -35,14 +50,49 @@ class ModelCaller:
         if isinstance(batch, Mapping):
             return self._call_with_columns(batch)
         if not isinstance(batch, (tuple, list)):
-            return self._model(batch)
+            return self._call(batch)
         if len(batch) == 2 and self._names_the_arguments(batch[0]):
             return self._call_with_columns({**batch[0], "labels": batch[1]})
         if not self._model_computes_loss:
-            return self._model(*batch[:-1])
+            return self._call(*batch[:-1])
         if self._takes_one_argument and len(batch) > 1:
             return self._call_with_whole(batch)
-        return self._model(*batch)
+        return self._call(*batch)
+
+    def _call(self, /, *inputs: object, **named: object) -> object:
+        if self._passed is not None:
+            self._passed.update(map(id, batches.columns([*inputs, named]).values()))
+        return self._model(*inputs, **named)
+
+    def describe_dropped(self, sample: object, batch: object, compute: Callable[[object], None]) -> list[str]:
+        """Returns sentences that name the columns that have no effect.
+
+        `batch` was collated from samples like `sample`. compute(batch) calls this object and the loss.
+        """
+        columns = batches.columns(batch)
+        columns.pop(self._split_column, None)
+        is_opaque = any(
+            isinstance(layer, torch.jit.ScriptModule) or hasattr(layer, "_orig_mod") for layer in self._model.modules()
+        )
+        reads = _Reads()
+        self._passed = set(map(id, batches.columns([batches.target_of(batch)]).values()))
+        with contextlib.nullcontext() if is_opaque else reads:
+            compute(batch)
+        passed, self._passed = self._passed, None
+
+        not_taken = [name for name, value in columns.items() if id(value) not in passed]
+        tensors = {name: value for name, value in columns.items() if torch.is_tensor(value) and not is_opaque}
+        not_read = [name for name, value in tensors.items() if id(value) in passed and id(value) not in reads.ids]
+        not_collated = []
+        if isinstance(sample, Mapping) and isinstance(batch, Mapping):
+            renamed = batches.target_key(sample) if batches.target_key(batch) else None
+            not_collated = [key for key in sample if key not in batch and key not in (renamed, self._split_column)]
+        reasons = (
+            (not_collated, "collate= returns nothing of that name"),
+            (not_taken, f"forward({', '.join(self._names)}) has no argument of that name"),
+            (not_read, "neither the model nor the loss reads it in a first batch"),
+        )
+        return [f"dropped input {', '.join(map(repr, names))}: {reason}" for names, reason in reasons if names]
 
     def _names_the_arguments(self, inputs: object) -> bool:
         return isinstance(inputs, Mapping) and len(self._names) > 1 and self._names[0] in inputs
@@ -60,14 +110,14 @@ class ModelCaller:
                 named[batches.target_key(self._names) or target_key] = batch[target_key]
             if self._takes_any_name:
                 named = {**tensors, **named}
-            return self._model(**named)
+            return self._call(**named)
 
         wants_all_columns = self._model_computes_loss or len(tensors) != 1 or self._names == ["batch"]
         if self._takes_one_argument and wants_all_columns:
             return self._call_with_whole(batch)
         if passes_target:
-            return self._model(*tensors.values(), batch[target_key])
-        return self._model(*tensors.values())
+            return self._call(*tensors.values(), batch[target_key])
+        return self._call(*tensors.values())
 
     def _call_with_whole(self, batch: object) -> object:
         layer = self._model
@@ -75,7 +125,7 @@ class ModelCaller:
             layer = layer[0]
         is_built_in = type(layer).__module__.startswith("torch.nn.modules.")
         if not is_built_in or isinstance(layer, nn.Identity):
-            return self._model(batch)
+            return self._call(batch)
         problem = f"nn.{type(layer).__name__} takes one tensor and not a whole batch"
         if self._model_computes_loss:
             raise Error(f"{problem}, so pass loss=")

@@ -7,7 +7,6 @@ import functools
 import hashlib
 import random
 import sys
-import warnings
 import zlib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -16,8 +15,9 @@ import torch
 from torch import Tensor, nn
 
 from skewbench import Error, batches, model_outputs
-from skewbench.flat_module import FlatModule
+from skewbench.flat_module import FlatModule, Replay
 from skewbench.model_inputs import ModelCaller
+from skewbench.module_state import Modes
 from skewbench.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
@@ -61,7 +61,10 @@ class TaskRunner:
         if isinstance(task.loss, nn.Module):
             self._modules["loss"] = task.loss.to(device)
         self._call_model = ModelCaller(task)
-        self._is_training = None
+        self._probe_key = (torch.initial_seed(),)
+        self._flat = None
+        self._modes = Modes(self._modules)
+        self.notes = list(self._modes.notes)
         self._probe()
         self.tensors = self._flat.tensors
         self.has_accuracy = self._align is not None
@@ -69,31 +72,44 @@ class TaskRunner:
 
     def _probe(self) -> None:
         """Runs the model on a few samples, to learn what its outputs mean and which tensors it changes."""
-        samples = self.batch("train", [i * len(self._task.train) // PROBE_SAMPLES for i in range(PROBE_SAMPLES)])
-        key = (torch.initial_seed(),)
-
-        def load():
-            batch, _ = self._load(samples, key)
-            return batch
-
-        evaluation = self._forward(load(), is_training=False)  # also gives lazy modules their parameters
+        self._share_module()
+        evaluation = self._forward(self._spread_batch(PROBE_SAMPLES).load(), is_training=False)
         self._align = model_outputs.find_alignment(evaluation.loss, evaluation.scores, evaluation.target)
-
-        losses = []
-
-        def train():
-            losses.append(self._forward(load(), is_training=True).loss.item())
-
-        self._flat = FlatModule(self._modules, train, self._task.find_unused_parameters)  # calls train() once
-        train()
-        first, second = losses
-        if abs(second - first) > 1e-5 * abs(first):
-            warnings.warn(
-                "the task keeps state outside its parameters and buffers, so results depend on the number of ranks",
-                stacklevel=1,
-            )
         self._flat.release()
-        self._first_batch = load()
+
+    def _share_module(self) -> None:
+        """Prepares the module to serve many workers, and notes the input that it does not use."""
+        task = self._task
+        probes = [self._spread_batch(PROBE_SAMPLES), self._spread_batch(PROBE_SAMPLES + 2, shift=1)]
+        self._flat = FlatModule({"": task.model, "loss": task.loss}, self._modes, probes, task.find_unused_parameters)
+        self.notes += self._flat.notes
+        self._first_batch = probes[0].load()
+
+        def compute(batch):
+            for is_training in (True, False):
+                self._forward(batch, is_training)
+                self._flat.release()
+
+        self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
+        if not batches.are_equal(self._first_batch, self._spread_batch(PROBE_SAMPLES).load()):
+            self.notes.append(
+                "the same samples differ when they are loaded again, so results depend on the number of ranks "
+                "(let transforms and collate= draw from the global generators of torch, random or numpy)"
+            )
+
+    def _spread_batch(self, count: int, shift: int = 0) -> Replay:
+        """Loads training samples that are evenly spread over the set."""
+        size = len(self._task.train)
+        key = self._probe_key
+        batch, _ = self._load(self.batch("train", [(i * size // count + shift) % size for i in range(count)]), key)
+        return self._replay(batch, key)
+
+    def _replay(self, batch: object, key: Sequence[int]) -> Replay:
+        def load():
+            self._seed(key)
+            return batches.apply(batches.copy_of, batch)  # forward() may write to its input
+
+        return Replay(load, lambda samples, is_training: self._forward(samples, is_training).loss)
 
     def _seed(self, key: Iterable[int]) -> None:
         key_hash = hashlib.blake2b(repr(tuple(key)).encode(), digest_size=7)
@@ -104,6 +120,8 @@ class TaskRunner:
         random.seed(seed)
         if "numpy" in sys.modules:
             sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
+        if self._flat:
+            self._flat.seed_generators()
 
     def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
         """Seeds the generators, and returns the batch on the device and its number of samples."""
@@ -119,14 +137,8 @@ class TaskRunner:
             batch = self._task.collate(list(zip(images, labels.tolist())))
         return batches.apply(lambda tensor: tensor.to(self._device), batch), count
 
-    def _set_mode(self, is_training: bool) -> None:
-        if is_training != self._is_training:
-            self._is_training = is_training
-            for module in self._modules.values():
-                module.train(is_training)
-
     def _forward(self, batch: object, is_training: bool) -> ForwardPass:
-        self._set_mode(is_training)
+        self._modes.set(is_training)
         target = batches.target_of(batch)
         if target is None and self._task.loss is not None:
             raise Error(
@@ -194,7 +206,6 @@ class TaskRunner:
         They are then in training mode like new modules, so that adapters are not merged into the frozen weights.
         """
         if x is not None:
-            self._set_mode(is_training=True)
             self._flat.bind(x)
         return self._modules
 
@@ -208,12 +219,10 @@ class TaskRunner:
         `batch` comes from batch(), or is (images [count, C, H, W], labels [count]). `key` is (seed, worker, samples
         drawn earlier). It seeds the global generators of torch, random and numpy.
         """
-        batch, count = self._load(batch, key)
-        self._flat.bind(x, steps=key[2] // count)
+        batch, _ = self._load(batch, key)
+        self._flat.bind(x)
         loss = self._forward(batch, is_training=True).loss
-        self._flat.check()
-        self._flat.backward(loss, x, out)
-        self._flat.release()
+        self._flat.finish_training(loss, x, out, self._replay(batch, key))
         return loss.item()
 
     def evaluate(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor]) -> tuple[float, float, float]:
@@ -225,7 +234,6 @@ class TaskRunner:
         batch, count = self._load(batch, key)
         self._flat.bind(x)
         result = self._forward(batch, is_training=False)
-        self._flat.check()
         self._flat.release()
         loss_sum = result.loss.item() * count
         if not self.has_accuracy:

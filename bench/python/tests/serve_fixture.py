@@ -45,7 +45,7 @@ def task(data, kind="own", classes=4):
     addresses = []
 
     def count_batch(model, _):
-        if model.training:
+        if model.training and (addresses or is_shared(next(model.parameters()))):  # not the probes at the start
             weight = next(model.parameters())
             addresses.append(weight.data_ptr())
             if len(addresses) == 20:

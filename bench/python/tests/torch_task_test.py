@@ -2,6 +2,7 @@
 
 import copy
 import itertools
+import operator
 import random
 import re
 import types
@@ -67,6 +68,36 @@ class TaskTest(unittest.TestCase):
         torch.manual_seed(1)
         warnings.filterwarnings("error", module="skewbench")
 
+    def assert_trains_like_pytorch(self, model, data=VECTORS, tolerance=1e-5, **options):
+        """Compares three steps of SGD and an evaluation, while another worker uses the module between the steps."""
+        plain = options.pop("plain", None) or copy.deepcopy(model)
+        worker = Worker(model, data, **options)
+        for step in range(3):
+            worker.gradient(range(100, 109), (1, 1, 90), x=worker.x * 1.5)
+            before, indices = worker.x.clone(), list(range(8 * step, 8 * step + 8))
+            gradient = worker.gradient(indices, (1, 0, 8 * step))
+            worker.evaluate()
+            self.assertTrue(torch.equal(worker.x, before))
+            for name, kind, *_ in worker.runner.tensors:
+                at = worker.ranges[name]
+                worker.x[at] += 0.1 * (gradient[at] - before[at] if kind == "running_statistic" else -gradient[at])
+                self.assertFalse(gradient[at.stop : at.stop + 3].any())
+            plain.zero_grad()
+            F.cross_entropy(plain(*data[indices][:-1]), Y[indices]).backward()
+            for parameter in plain.parameters():
+                if parameter.grad is not None:
+                    parameter.data -= 0.1 * parameter.grad
+        for name, at in worker.ranges.items():
+            self.assertLess(
+                (worker.x[at] - torch.as_tensor(operator.attrgetter(name)(plain)).flatten()).abs().max(),
+                tolerance,
+                name,
+            )
+        self.assertAlmostEqual(
+            worker.evaluate()[0] / 50, F.cross_entropy(plain.eval()(*data[:50][:-1]), Y[:50]).item(), delta=tolerance
+        )
+        return list(worker.ranges)
+
 
 class CallTest(TaskTest):
     def test_a_pair_of_named_inputs_and_target_is_passed_by_name(self):
@@ -89,32 +120,6 @@ class CallTest(TaskTest):
 
 
 class ModuleTest(TaskTest):
-    def assert_trains_like_pytorch(self, model, data=VECTORS, tolerance=1e-5, **options):
-        """Compares three steps of SGD and an evaluation, while another worker uses the module between the steps."""
-        plain = copy.deepcopy(model)
-        worker = Worker(model, data, **options)
-        for step in range(3):
-            worker.gradient(range(100, 109), (1, 1, 90), x=worker.x * 1.5)
-            before, indices = worker.x.clone(), list(range(8 * step, 8 * step + 8))
-            gradient = worker.gradient(indices, (1, 0, 8 * step))
-            worker.evaluate()
-            self.assertTrue(torch.equal(worker.x, before))
-            for name, kind, *_ in worker.runner.tensors:
-                at = worker.ranges[name]
-                worker.x[at] += 0.1 * (gradient[at] - before[at] if kind == "running_statistic" else -gradient[at])
-                self.assertFalse(gradient[at.stop : at.stop + 3].any())
-            plain.zero_grad()
-            F.cross_entropy(plain(*data[indices][:-1]), Y[indices]).backward()
-            for parameter in plain.parameters():
-                if parameter.grad is not None:
-                    parameter.data -= 0.1 * parameter.grad
-        for name, at in worker.ranges.items():
-            self.assertLess((worker.x[at] - plain.state_dict()[name].flatten()).abs().max(), tolerance, name)
-        self.assertAlmostEqual(
-            worker.evaluate()[0] / 50, F.cross_entropy(plain.eval()(*data[:50][:-1]), Y[:50]).item(), delta=tolerance
-        )
-        return list(worker.ranges)
-
     def test_parameters_and_gradients_are_views(self):
         model = nn.Sequential(nn.LazyLinear(4), nn.LazyBatchNorm1d())
         worker = Worker(model)
@@ -194,23 +199,6 @@ class ModuleTest(TaskTest):
     def test_a_loss_with_parameters_is_trained(self):
         worker = Worker(Module(), loss=Module(lambda m, output, y: F.cross_entropy(m.fc(output), y)))
         self.assertTrue(worker.gradient()[worker.ranges["loss.fc.bias"]].all())
-
-    def test_writes_in_forward_reach_neither_x_nor_the_next_worker(self):
-        for model in (
-            Module(lambda m, t: m.fc(m.table(t).mean(1)), table=nn.Embedding(6, 6, max_norm=0.5)),
-            Module(lambda m, t: (m.fc.weight.data.tril_(), m.fc(t.float()))[1]),
-            Module(lambda m, t: (m.fc.weight.data.clamp_(-1, 1), m.fc(t.float()))[1]),
-            Module(lambda m, t: m.fc(t / m.calls.add_(1)), calls=torch.tensor(0)),
-        ):
-            with self.assertWarnsRegex(UserWarning, "for one batch only|reset after every batch"):
-                worker = Worker(model, TEXTS)
-                before = worker.x.add_(1).clone()
-                self.assertTrue(torch.equal(worker.gradient(), worker.gradient()))
-            self.assertTrue(torch.equal(worker.x, before))
-
-    def test_hidden_state_gives_a_warning(self):
-        with self.assertWarnsRegex(UserWarning, "depend on the number of ranks"):
-            Worker(Module(lambda m, x: m.fc(x) * next(m.calls), calls=itertools.count()))
 
     def test_random_numbers_depend_on_the_key_alone(self):
         workers = [Worker(Module(), Samples(draw)) for draw in (lambda: torch.rand(()), random.random, np.random.rand)]
@@ -335,7 +323,7 @@ class ErrorTest(TaskTest):
             ),
             ("added parameter more.weight", after_probe(lambda m: setattr(m, "more", nn.Linear(6, 6))), {}),
             ("wrote to parameter fc.bias", after_probe(lambda m: m.fc.bias.detach().zero_()), {}),
-            ("buffer late changed", after_probe(lambda m: m.late.data.add_(1), late=torch.zeros(1)), {}),
+            ("late changed", after_probe(lambda m: m.late.data.add_(1), late=torch.zeros(1)), {}),
             ("spare.weight and 1 more got no gradient", Module(spare=nn.Linear(1, 1)), {}),
             ("fc.weight and 1 more got no gradient", Module(lambda m, x: m.fc(x).detach()), {}),
             ("spare.weight has no shape", Module(spare=nn.LazyLinear(1)), {}),
