@@ -64,7 +64,7 @@ def test_time_is_virtual_on_request_or_if_a_case_sets_that_clock(runs):
     assert re.search(r"training time:\n.*\nd_psgd +16\.0 s", runs.text())
     assert re.search(r"virtual time:\n.*\nd_psgd +4\.00 s", runs.text(clock="virtual"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
-    assert re.search(r"virtual time:\n.*\nd_psgd +4\.00 s\nscadles +4\.00 s", runs.text())
+    assert re.search(r"virtual time:\n.*\nd_psgd +4\.00 s\nscadles +uniform38 +4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")
 
 
