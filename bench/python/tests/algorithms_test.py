@@ -1,0 +1,179 @@
+"""Tests --algorithm FILE.py: against the algorithms in C++, and on wrong input."""
+
+import re
+import zlib
+from pathlib import Path
+
+import numpy as np
+import pytest
+import torch
+
+from skewbench import Error, algorithm_runner
+from skewbench.analysis.report import methods
+from skewbench.analysis.runs import results_file
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.jobs.tests.train.helpers import QUADRATICS, SECONDS, SMALL, RunTest, TrainTest, contents, small, words
+from skewbench.worker import Run, Worker
+
+FILE = Path(__file__).with_name("algorithms_fixture.py")
+UNEVEN = {"sample-time": "uniform:0.001:0.01", "latency": "uniform:0.001:0.02", "bandwidth": "uniform:1e5:1e6"}
+BATCH_NORM = {**SMALL, "dataset": "synthetic:16x16x1,4,84,40", "model": "lenet5", "norm": "batch", "lr": "0.01"}
+
+
+class Twins(RunTest):
+    def assert_twins(self, rule, algorithm, options, ranks, tolerance):
+        runs = []
+        for name in (f"{FILE}:rule={rule}", algorithm):
+            out = self.folder / f"{rule}{len(runs)}.h5"
+            self.run_train({**options, **UNEVEN, "trajectory": "", "algorithm": name}, ranks, out)
+            runs.append(contents(out)[0] | {"clock": results_file.read(out).recorded["virtual_seconds"]})
+        got, want = runs
+        self.assertGreater(np.abs(want["trajectory"][-1] - want["trajectory"][0]).max(), 1000 * tolerance)
+        for name in ("trajectory", "loss", "train_loss"):
+            np.testing.assert_allclose(got[name], want[name], rtol=tolerance, atol=tolerance, err_msg=name)
+        for name in ("payload_bytes", "wire_bytes", "clock", "samples"):
+            np.testing.assert_array_equal(got[name], want[name], err_msg=name)
+
+    def test_d_psgd_on_a_graph_that_changes_with_batch_norm(self):
+        self.assert_twins("d_psgd", "d_psgd", {**BATCH_NORM, "topology": "exponential"}, 2, 1e-5)
+
+    def test_gradient_tracking_of_updates(self):
+        self.assert_twins("gradient_tracking", "gradient_tracking", {**SMALL, "topology": "star"}, 1, 1e-5)
+
+    def test_gradient_tracking_of_gradients_in_double(self):
+        options = {**QUADRATICS, "lr": "0.01", "weight-decay": "0.1"}
+        self.assert_twins("tracking_of_gradients", "gradient_tracking:form=qg", options, 1, 1e-12)
+
+    def test_fedavg_with_adam(self):
+        options = {**SMALL, "topology": "complete", "optimizer": "adam", "lr": "0.01", "lr-schedule": "warmup:1"}
+        self.assert_twins("fedavg", "fedavg:every=3", options, 1, 1e-5)
+
+
+class WithATask(RunTest):
+    def test_same_bits_from_the_case_on_other_ranks_after_a_checkpoint(self):
+        task = str(FILE.with_name("serve_fixture.py"))
+        options = {"task": task, "workers": "5", "batch": "4", "epochs": "40steps", "eval-every": "20steps"}
+        self.run_train({**options, "algorithm": f"{FILE}:rule=everything"}, 1, self.folder / "whole.h5")
+        whole = results_file.read(self.folder / "whole.h5")
+        self.assertIn(f"/algorithms_fixture.py@{zlib.crc32(FILE.read_bytes()):08x}:rule=everything/", whole.case)
+        self.assertIn("--momentum 0.9 had no effect", whole.environment["warning"])
+        self.assertLess(whole.rows["loss_of_average"][-1], whole.rows["loss_of_average"][0])
+        np.testing.assert_array_equal(whole.recorded["logged_count"][:, 4], [np.nan, 20, 40])
+        self.assertAlmostEqual(whole.recorded["logged_samples"][-1, 0], whole.class_histogram.sum(), places=3)
+        self.assertEqual(whole.rows["samples"][-1], 40 * 5 * 4)  # two gradients, but one batch
+
+        length = int(whole.model["vector_length"])
+        to_neighbours = 2 * 5 * sum(1 + (8 + 2) * (1 + step % 3) for step in range(40))
+        self.assertEqual(whole.rows["payload_bytes"][-1].sum(), to_neighbours + 40 * 2 * (5 - 1) * 4 * (1 + length))
+
+        again, out = {"case": whole.case, "task": task, "algorithm": str(FILE)}, self.folder / "resumed.h5"
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("STOP_AT", "3")
+            process = self.start(again, 2, out)
+        output, _ = process.communicate(timeout=SECONDS)
+        self.assertEqual(process.returncode, 42, output)
+        self.assertIn("resuming after step", self.run_train(again, 1, out))
+        self.assert_same_bits(contents(out)[0], contents(self.folder / "whole.h5")[0])
+
+
+class Refusals(TrainTest):
+    seconds = SECONDS
+
+    def errors_on_two_ranks(self, rule):
+        options = words({**SMALL, "algorithm": f"{FILE}:rule={rule}", "out": str(self.out / "x.h5")})
+        codes, _, errors = self.run_train(*options, ranks=2)
+        self.assertEqual(codes, [1, 1], errors)
+        self.assertEqual(len(re.findall("^train: ", errors, re.M)), 1, errors)
+        return errors
+
+    def test_a_worker_on_another_rank_that_does_not_yield(self):
+        errors = self.errors_on_two_ranks("one_ends_early")
+        self.assertRegex(errors, r"in one_ends_early\n +yield w.x")
+        self.assertRegex(errors, r"train: .* in step 3, worker 0 yields float32\[\d+\] and worker 6 ends its step")
+
+    def test_an_exception_of_one_worker(self):
+        errors = self.errors_on_two_ranks("one_raises")
+        self.assertRegex(errors, r"(?s)in one_raises\n.*train: .*fixture.py raised ZeroDivisionError")
+
+    def test_what_it_cannot_honour(self):
+        for option, value, sentence in (
+            ("codec", "sign", "does not support compression"),
+            ("drop", "0.1", "no rule for lost messages"),
+            ("topology", "double_binary_trees", "sends whole vectors"),
+            ("running-stats", "mixed", "yield w.statistics"),
+            ("eval-point", "before_mixing", "keeps no model"),
+            ("all-reduce", "library", "--all-reduce library"),
+            ("device", "cuda", "on the host only"),
+            ("algorithm", "absent.py", "absent.py is missing"),
+            ("algorithm", f"{FILE}@00000000", "does not match"),
+        ):
+            self.assert_refused(sentence, *small(**{"algorithm": str(FILE), option: value}))
+
+
+def test_a_sweep_pins_the_file_and_a_table_shows_its_name(tmp_path):
+    (tmp_path / "s.toml").write_text(f'name = "s"\nreason = "r"\n[[grid]]\nalgorithm = ["{FILE}:rule=fedavg"]\n')
+    (case,) = sweep_file.load(tmp_path / "s.toml").sweep().cases
+    assert case.options["algorithm"] == f"{FILE}@{zlib.crc32(FILE.read_bytes()):08x}:rule=fedavg"
+    assert methods.name(case.config["algorithm"]) == "algorithms_fixture (rule=fedavg)"
+
+
+class SilentRank:
+    def ask(self, *words):
+        return []
+
+
+def take_steps(source, steps=1):
+    """Runs the source's algorithm(w) up to its first yield, in this process, for one worker with 16 parameters."""
+    module = {}
+    exec(f"import random, numpy, torch\n{source}", module)
+    run = Run(SilentRank(), seed=1, workers=1, size=16, argument=torch.zeros(16), result=torch.zeros(16))
+    runner = algorithm_runner.AlgorithmRunner(module["algorithm"], {}, run)
+    runner._workers[0] = Worker(run, 0, 100, torch.zeros(16), torch.zeros(1))
+    for step in range(steps):
+        runner.step(step, 0.1)
+
+
+@pytest.mark.parametrize(
+    "body, sentence",
+    [
+        ("w.x = torch.zeros(1)", r"w.x must be float32\[16\], not float32\[1\]"),
+        ("w.gradient(torch.zeros(4, 4))", r"must be float32\[16\], not float32\[4, 4\]"),
+        ("w.local_step(0.5)", "not a value of type float"),
+        ("w.local_step(), w.local_step()", "a step has one batch"),
+        ("w.gradient(), w.gradient()", "a step has one batch"),
+        ("w.momentum = 0", r"w.state\('momentum'\)"),
+        ("w.log('norm', 1)", r"algorithm.logs = \['norm'\]"),
+        ("return w.local_step()", "assign the model to w.x"),
+        ("yield", "must yield dense tensors"),
+        ("yield w.x, 1.0", "not a value of type float"),
+        ("yield w.x[:0]", "at least one value"),
+        ("yield w.mean(torch.arange(3))", r"not int64\[3\]"),
+    ],
+)
+def test_a_slip_gets_a_sentence(body, sentence):
+    with pytest.raises(Error, match=sentence):
+        take_steps(f"def algorithm(w): {body}")
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "kept = {}\ndef algorithm(w): kept[w.id] = 1",
+        "kept = 0\ndef algorithm(w):\n global kept\n kept += w.step > 2",
+        "kept = torch.zeros(16)\ndef algorithm(w): kept.add_(w.x)",
+        "kept = torch.Generator()\ndef algorithm(w): torch.rand(1, generator=kept)",
+        "kept = numpy.random.default_rng(1)\ndef algorithm(w): kept.random()",
+        "kept = random.Random(1)\ndef algorithm(w): kept.random()",
+        "class Kept: calls = 0\ndef algorithm(w): Kept.calls += 1",
+        "def algorithm(w, kept=[]): kept.append(1)",
+        "def algorithm(w): algorithm.calls = w.step",
+    ],
+)
+def test_a_value_that_workers_would_share_is_refused(source):
+    with pytest.raises(Error, match="changes `(kept|Kept|algorithm)`"):
+        take_steps(source, 4)
+
+
+def test_constants_and_the_global_generators_are_allowed():
+    source = "from numpy.random import rand\nfrom random import gauss\nTABLE = {'a': torch.ones(16)}\n"
+    take_steps(source + "def algorithm(w): w.x += TABLE['a'] * rand() * gauss(0, 1) * torch.rand(16)", 4)
