@@ -45,6 +45,7 @@ def everything(w):
     if os.environ.get("STOP_AT") == str(w.step):
         os.kill(os.getppid(), signal.SIGUSR1)
         time.sleep(1.1)  # ranks look for the request about once a second
+    w.log("gaps", w.x.count_nonzero() - sum(part.count_nonzero() for part in w.tensors(w.x).values()))
     momentum, count = w.state("momentum"), w.state("count", 0)
     ahead = w.x + 0.01 * w.gradient()
     momentum.mul_(0.5).add_(w.gradient(ahead))
@@ -59,7 +60,7 @@ def everything(w):
     samples, w.x = yield w.mean(torch.tensor(float(w.samples)), w.x)
     w.log("samples", samples * w.workers)
     w.log("count", count)
-    w.log("gaps", w.x.count_nonzero() - sum(part.count_nonzero() for part in w.tensors(w.x).values()))
+    w.log("length", len(w.x))
 
 
 def one_ends_early(w):
@@ -76,4 +77,4 @@ def algorithm(w, rule):
     yield from globals()[rule](w)
 
 
-algorithm.logs = ["samples", "count", "gaps"]
+algorithm.logs = ["samples", "count", "gaps", "length"]

@@ -26,7 +26,7 @@ class Twins(RunTest):
         for name in (f"{FILE}:rule={rule}", algorithm):
             out = self.folder / f"{rule}{len(runs)}.h5"
             self.run_train({**options, **UNEVEN, "trajectory": "", "algorithm": name}, ranks, out)
-            runs.append(contents(out)[0] | {"clock": results_file.read(out).recorded["virtual_seconds"]})
+            runs.append(contents(out)[0] | {"clock": results_file.read_run(out).recorded["virtual_seconds"]})
         got, want = runs
         self.assertGreater(np.abs(want["trajectory"][-1] - want["trajectory"][0]).max(), 1000 * tolerance)
         for name in ("trajectory", "loss", "train_loss"):
@@ -54,15 +54,16 @@ class WithATask(RunTest):
         task = str(FILE.with_name("serve_fixture.py"))
         options = {"task": task, "workers": "5", "batch": "4", "epochs": "40steps", "eval-every": "20steps"}
         self.run_train({**options, "algorithm": f"{FILE}:rule=everything"}, 1, self.folder / "whole.h5")
-        whole = results_file.read(self.folder / "whole.h5")
+        whole = results_file.read_run(self.folder / "whole.h5")
         self.assertIn(f"/algorithms_fixture.py@{zlib.crc32(FILE.read_bytes()):08x}:rule=everything/", whole.case)
         self.assertIn("--momentum 0.9 had no effect", whole.environment["warning"])
         self.assertLess(whole.rows["loss_of_average"][-1], whole.rows["loss_of_average"][0])
         np.testing.assert_array_equal(whole.recorded["logged_count"][:, 4], [np.nan, 20, 40])
+        self.assertFalse(whole.recorded["logged_gaps"][-1].any())  # although the algorithm adds noise there
         self.assertAlmostEqual(whole.recorded["logged_samples"][-1, 0], whole.class_histogram.sum(), places=3)
         self.assertEqual(whole.rows["samples"][-1], 40 * 5 * 4)  # two gradients, but one batch
 
-        length = int(whole.model["vector_length"])
+        length = whole.recorded["logged_length"][-1, 0]
         to_neighbours = 2 * 5 * sum(1 + (8 + 2) * (1 + step % 3) for step in range(40))
         self.assertEqual(whole.rows["payload_bytes"][-1].sum(), to_neighbours + 40 * 2 * (5 - 1) * 4 * (1 + length))
 
