@@ -10,7 +10,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
@@ -20,7 +19,7 @@ from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _NormBase
 
 from skewbench import Error
-from skewbench.module_state import Modes, Snapshot, are_equal, joined, listed
+from skewbench.module_state import Modes, Snapshot, are_equal, counting_writes_to_data, joined, listed, summary
 from skewbench.vector_entries import Counter, Parameter, Statistic
 
 STATISTIC_MOMENTUM = 0.1  # Options::statistic_momentum in kernels/sgd/sgd.h
@@ -35,31 +34,6 @@ class Replay(NamedTuple):
     loss: Callable[[object, bool], Tensor]
 
 
-@contextlib.contextmanager
-def _counting_writes_to_data():
-    """Makes `.data` share its tensor's version counter. Then `weight.data.clamp_()` shows even if no value changes."""
-    torch.Tensor.data = property(torch.Tensor.detach, torch.Tensor.data.__set__)
-    try:
-        yield
-    finally:
-        del torch.Tensor.data  # uncovers the base class's attribute
-
-
-def _summary(value: object, depth: int = 3) -> list[float]:
-    """Returns a few numbers that differ if two values do. Objects of unknown types all look alike."""
-    if torch.is_tensor(value) and value.layout == torch.strided and not value.is_quantized:
-        magnitudes = value.detach().flatten().abs() if value.is_complex() else value.detach().flatten().float()
-        return [value.numel(), magnitudes.abs().sum().item(), magnitudes[::2].clamp(min=0).sum().item()]
-    if isinstance(value, (int, float)):
-        return [value]
-    if isinstance(value, (str, bytes)) or not hasattr(value, "__len__") or not hasattr(value, "__iter__"):
-        return []
-    members = value.values() if isinstance(value, dict) else value
-    if depth == 0 or torch.is_tensor(value) or getattr(value, "ndim", 1) == 0:
-        return []
-    return [len(value), *(number for member in members for number in _summary(member, depth - 1))]
-
-
 def _nearby(value: Tensor, generator: torch.Generator) -> Tensor:
     """Returns other values of the same sign and size. Zeros, as in a new adapter, become small."""
     noise = torch.rand(value.shape, generator=generator).to(value)
@@ -67,10 +41,11 @@ def _nearby(value: Tensor, generator: torch.Generator) -> Tensor:
 
 
 class _Trace(NamedTuple):
-    """Summaries of what some batches gave, and of what the module held after the second."""
+    """Summaries of what some batches gave and of what the second left in the module, and all changes at the end."""
 
     results: list[float]
     state: dict[str, list[float]]
+    after_evaluation: list[str]
 
 
 class FlatModule:
@@ -205,14 +180,25 @@ class FlatModule:
         for name in aliases.keys() - self._snapshot.changes().keys():
             raise Error(f"{name} shares memory with parameter {aliases[name]}, so derive it inside forward() instead")
         self._statistics = self._buffer_statistics(original, other_values)
+        first_values = [entry.summary() for entry in self._statistics]
         numbers = {name: table[key] for name, (table, key) in self._snapshot.numbers.items() if key in table}
         self._observe(first, batch, is_training=True)
         counters = {name: type(value) is int for name, value in numbers.items() if self._has_counted(name, value)}
+        pairs = zip(self._statistics, first_values)
+        self._statistics = [entry for entry, value in pairs if not self._is_cache(entry, value)]
         self._reset()
         for name, is_integer in counters.items():
             self._statistics.append(Counter(name, *self._snapshot.numbers[name], is_integer, first[0].device))
         self._observe(second, batch, is_training=False)
         self._reset()
+
+    def _is_cache(self, entry: Statistic, before: list[float]) -> bool:
+        """Follows a repeated batch. Recognises tables that a layer recomputes when it notes a new length."""
+        if entry.is_persistent() or entry.summary() != before:
+            return False
+        changes = self._snapshot.changes()
+        numbers = self._snapshot.numbers.items()
+        return any(attributes is vars(entry.owner) and name in changes for name, (attributes, _) in numbers)
 
     def _has_counted(self, name: str, before: object) -> bool:
         table, key = self._snapshot.numbers[name]
@@ -232,7 +218,7 @@ class FlatModule:
     def _observe(self, parameters: list[Tensor], batch: Replay, is_training: bool) -> None:
         """Runs a forward pass, and notes what it writes to."""
         self._set_parameters(parameters)
-        with _counting_writes_to_data():
+        with counting_writes_to_data():
             self._run(batch, is_training)
         if is_training:
             self._check_shapes()
@@ -282,18 +268,18 @@ class FlatModule:
     def _verify(self, steps: list[tuple[list[Tensor], Replay]], statistics: list[Tensor]) -> None:
         """Raises Error unless a module that is reset before each batch computes what an undisturbed one does.
 
-        A step is the parameters and a batch. The first two have the same batch, and the last is also evaluated.
+        A step is the parameters and a batch. The first two have the same batch, and the last is also evaluated twice.
         """
         own = self._trace(steps, statistics, resets=False)
         fresh = self._trace(steps, statistics, resets=True)
         names = [name for name in own.state if not self._agree(own.state[name], fresh.state.get(name, []))]
         if not self._agree(own.results, fresh.results):
-            if not self._agree(fresh.results, self._trace(steps, statistics, resets=True).results) or not own.state:
+            names = names or list(own.state) or own.after_evaluation
+            if not names or not self._agree(fresh.results, self._trace(steps, statistics, resets=True).results):
                 raise Error(
                     "the same batch and parameters give different results, so the task keeps state in a global "
                     "variable, a class, a closure or a generator; keep it in a buffer of the model instead"
                 )
-            names = names or list(own.state)
         if names:
             raise Error(
                 f"the model carries {listed(names)} from one batch to the next, which a rank's workers would share; "
@@ -307,28 +293,34 @@ class FlatModule:
         return len(a) == len(b) and all(map(is_close, a, b))
 
     def _trace(self, steps: list[tuple[list[Tensor], Replay]], statistics: list[Tensor], resets: bool) -> _Trace:
-        trace = _Trace([], {})
-        passes = [(*step, True) for step in steps] + [(*steps[-1], False)]
-        for number, (parameters, batch, is_training) in enumerate(passes):
+        trace = _Trace([], {}, [])
+        for number, (parameters, batch) in enumerate(steps):
             if resets or number == 0:
-                self._reset()
-                self._set_parameters(parameters)
-                self._set_statistics(statistics)
+                self._renew(parameters, statistics)
             else:
                 for entry, value in zip(self._parameters, parameters):
                     entry.tensor.detach().copy_(value)  # as an optimiser does
-            loss = self._run(batch, is_training)
-            trace.results.append(loss.item())
-            if not is_training:
-                break
-            trace.results.append(self._gradient_norm(loss))
+            loss = self._run(batch, is_training=True)
+            trace.results.extend([loss.item(), self._gradient_norm(loss)])
             statistics = [entry.read(old) for entry, old in zip(self._statistics, statistics)]
-            trace.results.extend(_summary(statistics))
+            trace.results.extend(summary(statistics))
             self._harmless.update(self._snapshot.changes())
             if number == 1:
-                trace.state.update((name, _summary(value)) for name, value in self._changes().items())
+                trace.state.update((name, summary(value)) for name, value in self._changes().items())
+        for _ in range(2):
+            if resets:
+                self._renew(parameters, statistics)
+            else:
+                self._set_statistics(statistics)  # evaluation never changes a worker's, although observers try to
+            trace.results.append(self._run(batch, is_training=False).item())
+        trace.after_evaluation.extend(self._changes())
         self._reset()
         return trace
+
+    def _renew(self, parameters: list[Tensor], statistics: list[Tensor]) -> None:
+        self._reset()
+        self._set_parameters(parameters)
+        self._set_statistics(statistics)
 
     def _gradient_norm(self, loss: Tensor) -> float:
         if loss.requires_grad:
@@ -346,7 +338,8 @@ class FlatModule:
         changes.update(self._snapshot.changes())
         for entry in self._statistics:
             changes.pop(entry.name, None)
-        return {name: value for name, value in changes.items() if not name.endswith("num_batches_tracked")}
+        routine = ("num_batches_tracked", "training")
+        return {name: value for name, value in changes.items() if name.rpartition(".")[2] not in routine}
 
     def _set_parameters(self, values: list[Tensor]) -> None:
         for entry, value in zip(self._parameters, values):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import operator
 import random
 import sys
@@ -40,6 +41,31 @@ def are_equal(a: Tensor, b: Tensor) -> bool:
     return torch.equal(a, b) or (a.shape == b.shape and bool(((a == b) | (a.isnan() & b.isnan())).all()))
 
 
+@contextlib.contextmanager
+def counting_writes_to_data():
+    """Makes `.data` share its tensor's version counter. Then `weight.data.clamp_()` shows even if no value changes."""
+    torch.Tensor.data = property(torch.Tensor.detach, torch.Tensor.data.__set__)
+    try:
+        yield
+    finally:
+        del torch.Tensor.data  # uncovers the base class's attribute
+
+
+def summary(value: object, depth: int = 3) -> list[float]:
+    """Returns a few numbers that differ if two values do. Objects of unknown types all look alike."""
+    if torch.is_tensor(value) and value.layout == torch.strided and not value.is_quantized:
+        magnitudes = value.detach().flatten().abs() if value.is_complex() else value.detach().flatten().float()
+        return [value.numel(), magnitudes.abs().sum().item(), magnitudes[::2].clamp(min=0).sum().item()]
+    if isinstance(value, (int, float)):
+        return [value]
+    if isinstance(value, (str, bytes)) or not hasattr(value, "__len__") or not hasattr(value, "__iter__"):
+        return []
+    members = value.values() if isinstance(value, dict) else value
+    if depth == 0 or torch.is_tensor(value) or getattr(value, "ndim", 1) == 0:
+        return []
+    return [len(value), *(number for member in members for number in summary(member, depth - 1))]
+
+
 class Modes:
     """Switches modules, given as {name prefix: module}, between evaluation and training. They start in training.
 
@@ -67,8 +93,10 @@ class Modes:
             name: layer for name, layer in self._kept.items() if not name or name.rpartition(".")[0] not in self._kept
         }
         if self._kept and not self.notes:
+            inner = {part for layer in self._kept.values() for child in layer.children() for part in child.modules()}
+            names = [name or "the model" for name, layer in self._kept.items() if layer not in inner]
             self.notes.append(
-                f"training leaves {listed(name or 'the model' for name in self._outermost)} in eval mode, without "
+                f"training leaves {listed(names)} in eval mode, without "
                 "dropout or batch statistics (to train with them, call train() on that part in task())"
             )
         self._others = [layer for name, layer in layers if name not in self._kept]

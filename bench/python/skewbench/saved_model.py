@@ -141,7 +141,11 @@ def require_savable(module: torch.nn.Module, prefix: str, statistics: set[str]) 
             name = f"{path}.{key}" if path else key
             if name in statistics:
                 raise Error(f"--save-model: training changes buffer {name}, so register it with persistent=True")
-    for name, value in module.state_dict().items():
+    state = module.state_dict(prefix=prefix and f"{prefix}.")
+    for name in sorted(statistics - state.keys()):
+        if not prefix and not name.startswith("loss."):
+            raise Error(f"--save-model: training changes {name}, so register it as a buffer with a first value")
+    for name, value in state.items():
         if _is_dense(value):
             continue
         try:

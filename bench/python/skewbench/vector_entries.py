@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from skewbench import Error
-from skewbench.module_state import SavedTensor, are_equal
+from skewbench.module_state import SavedTensor, are_equal, summary
 
 LARGEST_INTEGER = 2**23  # that survives float32 and the optimiser's moving average
 
@@ -62,6 +62,8 @@ class Parameter(Entry):
         """Gives the module a value, or a copy of it."""
         self._bound = value.to(self.initial.dtype, copy=copies)
         self.tensor.data = self._bound
+        if hasattr(torch.autograd.graph, "increment_version"):  # since PyTorch 2.1
+            torch.autograd.graph.increment_version(self.tensor)  # caches outside the module may rely on it
         self._version = self.tensor._version
 
     def _has_changed(self) -> bool:
@@ -125,6 +127,14 @@ class Statistic(Entry):
             raise Error(f"training changes buffer {name}, but a running statistic must be real")
         if not value.is_floating_point() and value.float().abs().max() > LARGEST_INTEGER:
             raise Error(f"training changes {name}, but a worker can keep integers only up to {LARGEST_INTEGER}")
+
+    def is_persistent(self) -> bool:
+        """Returns whether it is part of state_dict()."""
+        return self._key not in getattr(self.owner, "_non_persistent_buffers_set", ())
+
+    def summary(self) -> list[float]:
+        """Returns a few numbers that describe the module's value."""
+        return summary(self._table[self._key])
 
     def _converted(self, value: Tensor) -> Tensor:
         return (value if self._dtype.is_floating_point else value.float().round()).to(self._dtype, copy=True)

@@ -84,6 +84,13 @@ def grow_table(m, x):
     return m.table[: len(x)]
 
 
+def rescale(m, x):
+    if len(x) != m.length:
+        m.length = len(x)
+        m.register_buffer("frequency", torch.tensor(1 / len(x)), persistent=False)
+    return m.frequency
+
+
 class SharingTest(TaskTest):
     def test_state_that_is_derived_from_parameters_is_derived_for_each_worker(self):
         for model in (MergingAdapter(True), MergingAdapter(False), CachedProperty(6, 6), CachedMethod(6, 6)):
@@ -123,6 +130,7 @@ class SharingTest(TaskTest):
         for model in (
             after(grow_table, length=0, table=torch.zeros(0, 1)),
             after(grow_table, length=7, table=torch.arange(7)[:, None].cos()),
+            after(rescale, length=2),
             after(lambda m, x: setattr(m, "last_input", x)),
             after(lambda m, x: m.mask.copy_(torch.eye(6)[0].log()).exp(), mask=torch.eye(6)[0].log()),
         ):
@@ -167,6 +175,7 @@ class SharingTest(TaskTest):
         )
         for message, model, options in (
             ("carries hidden from", after(remember, hidden=None), {}),
+            ("carries hidden from", after(lambda m, x: None if m.training else remember(m, x), hidden=None), {}),
             ("carries loss.hidden from", Module(), {"loss": stateful_loss.requires_grad_(False)}),
             ("carries queue from", after(lambda m, x: m.queue.append(x), queue=[]), {}),
             ("carries heat from", after(cool_rarely, heat=1.0), {}),
