@@ -42,7 +42,7 @@ def are_equal(a: Tensor, b: Tensor) -> bool:
 
 
 @contextlib.contextmanager
-def counting_writes_to_data():
+def counting_writes_to_data() -> Iterator[None]:
     """Makes `.data` share its tensor's version counter. Then `weight.data.clamp_()` shows even if no value changes."""
     torch.Tensor.data = property(torch.Tensor.detach, torch.Tensor.data.__set__)
     try:
