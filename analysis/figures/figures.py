@@ -15,7 +15,7 @@ from skewbench.analysis.figures.curves import Curve, Quantity
 from skewbench.analysis.figures.figure_style import QUIET, plt, ticker
 from skewbench.analysis.report import speed_up, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
-from skewbench.analysis.runs.results_file import CLOCK, Run
+from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, Run
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
 PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)
@@ -284,6 +284,8 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
     """The first seed of a curve, with a panel for each value that its algorithm recorded and for the bytes sent."""
     run = curve.cell.runs[0]
     shown = {run.descriptions[name]: values for name, values in run.recorded.items() if name != CLOCK}
+    for name in run.metric_names:
+        shown[run.descriptions[METRIC_PREFIX + name]] = run.metric_of_workers(name)
     if run.payload_up_and_down() is None:
         shown["payload sent by a worker (MB)"] = run.rows["payload_bytes"] / 1e6
     else:
@@ -302,7 +304,7 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
         panel.xaxis.set_major_locator(ticker.MaxNLocator(4))
         if not (values < 0).any():
             panel.set_ylim(bottom=0)
-    caption = "What the algorithm recorded. The thick line is the mean; thin lines show the workers if they differ."
+    caption = "What the run recorded. The thick line is the mean; thin lines show the workers if they differ."
     return Drawing(figure, f"{curve.name} at {curve.skew}, seed {run.config['seed']}", caption)
 
 

@@ -15,7 +15,10 @@ def rows_of(case: Outcome) -> list[dict]:
     columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
     columns["accuracy_worst"] = run.accuracy_percent("worst") / 100
     columns["seconds_training"] = run.seconds()
-    columns |= {name: values.mean(axis=1) for name, values in sorted(run.recorded.items())}
+    for name, means in sorted(run.recorded_means().items()):
+        short_name = name.removeprefix(results_file.METRIC_PREFIX)
+        is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state"}  # as "precision" is
+        columns[name if is_taken else short_name] = means
     columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
     options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
     identity = {"case": case.case, "state": case.state, **options}

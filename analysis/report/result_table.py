@@ -73,6 +73,21 @@ class Cell:
             return self._state_text()
         return f"{np.mean(losses):.4g}" + self._share_text(len(losses))
 
+    def metric_text(self, name: str, of_average: bool) -> str:
+        """Returns the last value of a task's own metric, for the averaged model or the mean worker."""
+        if not self.finished:
+            return self._state_text()
+        if any(name not in run.metric_names for run in self.finished):
+            return "-"
+        if of_average:
+            values = [run.metric_of_average(name)[-1] for run in self.finished]
+        else:
+            values = [run.metric_of_workers(name)[-1].mean() for run in self.finished]
+        text = f"{np.mean(values):.4g}"
+        if len(values) > 1 and np.isfinite(values).all():
+            text += f"±{np.std(values, ddof=1):.2g}"
+        return text + self._share_text(len(values))
+
     def payload_text(self) -> str:
         """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
         sent = [run.payload_per_worker()[-1] for run in self.finished]
@@ -157,6 +172,11 @@ class Grid:
     def has_accuracy(self) -> bool:
         """False for tasks without classes, such as quadratics."""
         return not self.runs or any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in self.runs)
+
+    @property
+    def metric_names(self) -> list[str]:
+        """The tasks' own metrics."""
+        return sorted({name for run in self.runs for name in run.metric_names})
 
     def values(self, option: str) -> list[str]:
         """Returns the distinct values of an option, in order."""

@@ -22,6 +22,7 @@ from skewbench.analysis.report.result_table import (
     worst_state,
 )
 from skewbench.analysis.runs import stored
+from skewbench.analysis.runs.results_file import METRIC_PREFIX
 from skewbench.analysis.runs.sweep_cases import SweepResults
 
 DEFAULT_TARGET = 80.0  # percent
@@ -86,7 +87,7 @@ def clock_description(grid: Grid) -> str:
 
 
 def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
-    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, traffic and speed-up.
+    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, metrics, traffic and speed-up.
 
     Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
     """
@@ -98,6 +99,8 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
     else:
         blocks = {"loss": _block(grid, "Loss of the averaged model", {"loss": Cell.loss_text})}
         blocks["loss"].notes += _notes(sweep, grid)
+    for name in grid.metric_names:
+        blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
     blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": Cell.payload_text})
     if speed_up.all_series(grid):
         blocks["speed-up"] = speed_up.block(grid)
@@ -126,6 +129,18 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
     title = f"Accuracy of the {METRICS[grid.metric]} in %"
     return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
+
+
+def _metric_block(grid: Grid, name: str) -> Block:
+    columns = {
+        METRICS["mean"]: functools.partial(Cell.metric_text, name=name, of_average=False),
+        METRICS["average"]: functools.partial(Cell.metric_text, name=name, of_average=True),
+    }
+    block = _block(grid, f"{name} at the last evaluation", columns)
+    block.notes += sampling_notes(run.worker_counts for run in grid.runs) + _mark_notes(grid)
+    if any(len(cell.finished) > 1 for cell in grid.cells):
+        block.notes.append("± is the sample standard deviation over seeds")
+    return block
 
 
 def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:

@@ -48,6 +48,7 @@ RECORDED = (float, "workers")  # the same for every dataset in the group `record
 GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
 CLOCK = "virtual_seconds"  # in the group `recorded`
+METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a task's own metric in that group
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
 
@@ -128,6 +129,28 @@ class Run:
         if metric == "worst":
             return self.accuracy_of_workers().min(axis=1)
         return self.accuracy_of_workers(metric).mean(axis=1)
+
+    @property
+    def metric_names(self) -> list[str]:
+        """The names in the task's metrics=, apart from the accuracy."""
+        names = [name.removeprefix(METRIC_PREFIX) for name in self.recorded if name.startswith(METRIC_PREFIX)]
+        return sorted(name for name in names if not name.endswith(OF_AVERAGE))
+
+    def metric_of_workers(self, name: str) -> np.ndarray:
+        """[E, evaluated workers] for one of `metric_names`."""
+        return self.recorded[METRIC_PREFIX + name][:, self.evaluated_workers]
+
+    def metric_of_average(self, name: str) -> np.ndarray:
+        """[E] for one of `metric_names`: its value for the averaged model."""
+        return self.recorded[METRIC_PREFIX + name + OF_AVERAGE][:, 0]
+
+    def recorded_means(self) -> dict[str, np.ndarray]:
+        """Each of `recorded` as [E], the mean over the workers. A metric has only the evaluated ones."""
+        means = {name: values.mean(axis=1) for name, values in self.recorded.items()}
+        for name in self.metric_names:
+            means[METRIC_PREFIX + name] = self.metric_of_workers(name).mean(axis=1)
+            means[METRIC_PREFIX + name + OF_AVERAGE] = self.metric_of_average(name)
+        return means
 
     def at_the_end(self, values: np.ndarray, last: int = 1) -> float:
         """Mean of `values` [E] over at most `last` final evaluations. That of step 0 counts only if it is alone."""

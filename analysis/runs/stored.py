@@ -97,6 +97,9 @@ class StoredRun(Run):
         if row["class_histogram"]:
             self.class_histogram = np.array([counts.split() for counts in row["class_histogram"].split(";")], int)
 
+    def metric_of_workers(self, name: str) -> np.ndarray:
+        return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
+
     def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
         if metric == "top5":
             return super().accuracy_of_workers(metric)
@@ -305,7 +308,7 @@ def _kept_evaluations(run: Run) -> np.ndarray:
 
 
 def _recorded(run: Run) -> dict[str, np.ndarray]:
-    recorded = {name: values.mean(axis=1) for name, values in run.recorded.items()}
+    recorded = run.recorded_means()
     recorded[results_file.CLOCK] = run.seconds("virtual")
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:

@@ -112,6 +112,8 @@ class TypedCaseRunner : public CaseRunner {
     if (settings_.preflight) progress_->headline("preflight: " + preflight_);
     if (!settings_.initial_model.empty()) progress_->headline("all workers start from the averaged model of " + settings_.initial_model);
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
+    if (data_.python)
+      for (const std::string& note : data_.python->notes()) progress_->headline("NOTE: " + note);
     evaluations_ = evaluation_steps(trainer_.steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress_->headline(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
@@ -280,7 +282,7 @@ class TypedCaseRunner : public CaseRunner {
   std::string record(int64_t step, bool full) {
     const auto known = std::ranges::find(past_.rows, step, &EvaluationRow::step);
     if (known != past_.rows.end()) {
-      ctx_.take_losses();
+      mean_training_loss(step);  // starts the next row's sums
       restore_timers(*known);
       return why_not_finite(*known);
     }
@@ -306,7 +308,7 @@ class TypedCaseRunner : public CaseRunner {
     gather_seconds(row);
     for (const auto& recorded : ctx_.recorded()) row.recorded.push_back(ctx_.collect(recorded.of));
     write([&](ResultFile& file) { file.append(row); });
-    progress_->evaluation(row);
+    progress_->evaluation(row, evaluator_->describe_metrics());
     return why_not_finite(past_.rows.emplace_back(std::move(row)));
   }
 
@@ -320,7 +322,8 @@ class TypedCaseRunner : public CaseRunner {
   double mean_training_loss(int64_t step) {
     double sum = 0;
     for (const double loss : ctx_.take_losses()) sum += loss;
-    const auto count = static_cast<double>(step - (past_.rows.empty() ? 0 : past_.rows.back().step)) * settings_.workers;
+    auto count = static_cast<double>(step - (past_.rows.empty() ? 0 : past_.rows.back().step)) * settings_.workers;
+    for (const double batches : ctx_.take_uncounted_batches()) count -= batches;
     return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
   }
 

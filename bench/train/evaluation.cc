@@ -1,10 +1,13 @@
 #include "bench/train/evaluation.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 #include <limits>
 #include <numeric>
 
+#include "bench/train/case_runner.h"
 #include "kernels/base/random.h"
 #include "partitions/partition.h"
 #include "partitions/sampler.h"
@@ -56,11 +59,40 @@ Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
   for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
+  record_metrics();
+}
+
+/// Adds the columns recorded/metric_NAME and recorded/metric_NAME_of_average for each metric of the task.
+template <class T>
+void Evaluator<T>::record_metrics() {
+  const std::vector<std::string> names = ctx_.task().metric_names();
+  for (std::size_t m = 0; m < names.size(); ++m) {
+    ctx_.record("metric_" + names[m], names[m] + " of a worker's model on test data", [this, m](int worker) {
+      const auto k = static_cast<std::size_t>(std::ranges::find(evaluated_, worker) - evaluated_.begin());
+      return k < evaluated_.size() ? latest_.metrics[k][m] : std::numeric_limits<double>::quiet_NaN();
+    });
+    ctx_.record("metric_" + names[m] + "_of_average", names[m] + " of the averaged model on test data",
+                [this, m](int) { return latest_.metrics_of_average[m]; });
+  }
+}
+
+template <class T>
+std::string Evaluator<T>::describe_metrics() const {
+  const std::vector<std::string> names = ctx_.task().metric_names();
+  std::vector<std::string> texts;
+  for (std::size_t m = 0; m < names.size(); ++m) {
+    double sum = 0;
+    for (const auto& of_worker : latest_.metrics) sum += of_worker[m];
+    const double mean = sum / static_cast<double>(latest_.metrics.size());
+    texts.push_back(fmt::format("{} {:.4g} (average {:.4g})", names[m], mean, latest_.metrics_of_average[m]));
+  }
+  return fmt::format("{}", fmt::join(texts, "  "));
 }
 
 template <class T>
 EvaluationNumbers Evaluator<T>::evaluate(bool full, bool at_start) {
-  return evaluate_models(at_start ? ctx_.x : models_, full, at_start);
+  latest_ = evaluate_models(at_start ? ctx_.x : models_, full, at_start);
+  return latest_;
 }
 
 template <class T>
@@ -112,21 +144,19 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
     squares += term;
   numbers.consensus_distance = std::sqrt(squares / n);
 
-  const auto share = [&](double correct, double count) {
-    return ctx_.task().has_classes() ? correct / count : std::numeric_limits<double>::quiet_NaN();
-  };
-  const std::vector<Evaluation> evaluations = evaluate_workers(x, samples, full);
-  for (std::size_t k = 0; k < evaluations.size(); ++k) {
-    const auto count =
-        static_cast<double>(dataset_.test.workers.empty() ? samples.count : std::ssize(samples_for(evaluated_[k], samples.count, full)));
-    numbers.loss.push_back(evaluations[k].loss_sum / count);
-    numbers.accuracy.push_back(share(evaluations[k].correct, count));
-    numbers.accuracy_top5.push_back(share(evaluations[k].correct_top5, count));
+  const auto if_classes = [&](double accuracy) { return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN(); };
+  for (const Evaluation& evaluation : evaluate_workers(x, samples, full)) {
+    numbers.loss.push_back(evaluation.loss());
+    numbers.accuracy.push_back(if_classes(evaluation.accuracy()));
+    numbers.accuracy_top5.push_back(if_classes(evaluation.accuracy_top5()));
+    numbers.metrics.push_back(evaluation.metrics);
   }
-  const auto count = static_cast<double>(samples.count);
   const Evaluation average = evaluate_in_blocks(mean, samples);
-  numbers.loss_of_average = average.loss_sum / count;
-  numbers.accuracy_of_average = share(average.correct, count);
+  if (average.loss_weight == 0)
+    throw AgreedError(fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
+  numbers.loss_of_average = average.loss();
+  numbers.accuracy_of_average = if_classes(average.accuracy());
+  numbers.metrics_of_average = average.metrics;
   return numbers;
 }
 
@@ -172,19 +202,17 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
 template <class T>
 Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples) {
   const auto& communicator = ctx_.exchange().communicator();
-  const int64_t blocks = (samples.count + kBlock - 1) / kBlock;
+  const int64_t length = ctx_.task().evaluations_add_up() ? kBlock : samples.count;
+  const int64_t blocks = (samples.count + length - 1) / length;
   std::vector<Evaluation> parts(static_cast<std::size_t>(blocks));
   for (int64_t block = communicator.rank(); block < blocks; block += communicator.size()) {
-    const int64_t first = block * kBlock, count = std::min(kBlock, samples.count - first);
+    const int64_t first = block * length, count = std::min(length, samples.count - first);
     parts[static_cast<std::size_t>(block)] =
         ctx_.task().evaluate(parameters, {count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first, nullptr});
   }
   join_ranks(communicator, parts);
-  Evaluation sum;
-  for (const Evaluation& part : parts) {
-    sum.loss_sum += part.loss_sum;
-    sum.correct += part.correct;
-  }
+  Evaluation sum = parts.front();
+  for (std::size_t block = 1; block < parts.size(); ++block) sum.add(parts[block]);
   return sum;
 }
 

@@ -15,6 +15,8 @@ struct EvaluationNumbers {
   int64_t evaluated_samples = 0;
   std::vector<double> loss, accuracy, accuracy_top5;  ///< per evaluated worker; accuracies are NaN for a task without classes
   double loss_of_average = 0, accuracy_of_average = 0;
+  std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
+  std::array<double, kMaxMetrics> metrics_of_average{};
   double consensus_distance = 0;  ///< sqrt(1/n sum_i |x_i - mean|^2) over the trainable parameters
 };
 
@@ -45,7 +47,11 @@ class Evaluator {
   /// not evaluated. It works on copies of the models, loses no message and counts no byte.
   std::vector<double> accuracy_after_gossip(int64_t rounds, bool full);
 
+  /// Returns the task's metrics at the last evaluate(), for the log: the workers' mean, and the averaged model's value. May be empty.
+  std::string describe_metrics() const;
+
  private:
+  void record_metrics();
   EvaluationNumbers evaluate_models(const Vectors<T>& x, bool full, bool at_start);
   const T* mean_of(const Vectors<T>& x);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
@@ -59,6 +65,7 @@ class Evaluator {
   std::vector<int64_t> subset_;  // indices into the test set
   AlignedVector<std::byte> subset_samples_;
   std::vector<int32_t> subset_labels_;
+  EvaluationNumbers latest_;
   exchange::Meter uncounted_;
   all_reduce::AllReduce<T> mean_;
 };

@@ -10,6 +10,7 @@ from skewbench import Error, paths
 from skewbench.analysis.report import layout, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
 from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.runs.results_file import METRIC_PREFIX
 
 
 @click.command()
@@ -29,10 +30,10 @@ from skewbench.analysis.runs import sweep_cases
 )
 @click.option(
     "--metric",
-    type=click.Choice(list(METRICS)),
+    metavar="NAME",
     default="mean",
-    help="Accuracy in the figures and the summary: of the mean worker, the worst worker or the averaged model, "
-    "or top 5. [mean]",
+    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model) or top5. "
+    "A name from a task's metrics= prints only its table. [mean]",
 )
 @click.option(
     "--clock",
@@ -71,7 +72,13 @@ def command(
         skewbench report results/stored/scaling.csv --brief --format latex
     """
     sweep = load(sources)
-    grid = Grid(sweep.cases, metric, clock)
+    grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
+    if metric not in (*METRICS, "accuracy", *grid.metric_names):
+        raise Error(f"these runs have no metric '{metric}', only {', '.join([*METRICS, *grid.metric_names])}")
+    if metric in grid.metric_names:
+        if table_name or brief or out:
+            raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")
+        table_name = METRIC_PREFIX + metric
     blocks = table.all_blocks(sweep, grid, target)
     if table_name:
         if table_name not in blocks:

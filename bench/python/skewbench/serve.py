@@ -115,6 +115,12 @@ class TaskServer:
             self._runner.eval_batch,
         )
 
+    def _metrics(self):
+        return [int(self._runner.evaluations_add_up), *self._runner.metric_names]
+
+    def _notes(self):
+        return [note + "\n" for note in self._runner.notes]
+
     def _tensors(self):
         words = []
         for name, kind, rows, columns in self._runner.tensors:
@@ -136,8 +142,9 @@ class TaskServer:
         key = (self._seed, int(worker), int(before))
         return [self._runner.gradient(tensor_at(x, self._size), batch, tensor_at(out, self._size), key)]
 
-    def _evaluate(self, x, count, samples, labels):
-        return self._runner.evaluate(tensor_at(x, self._size), self._read_batch(int(count), samples, labels))
+    def _evaluate(self, x, count, samples, labels, is_last):
+        batch = self._read_batch(int(count), samples, labels)
+        return self._runner.evaluate(tensor_at(x, self._size), batch, is_last == "1")
 
     def _savable(self):
         from skewbench import saved_model

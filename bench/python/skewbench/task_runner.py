@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import functools
 import hashlib
+import math
 import random
 import sys
 import zlib
@@ -13,11 +14,13 @@ from dataclasses import dataclass
 
 import torch
 from torch import Tensor, nn
+from torch.overrides import TorchFunctionMode
 
-from skewbench import Error, batches, model_outputs
+from skewbench import Error, batches, loss_terms, model_outputs
 from skewbench.flat_module import FlatModule, Replay
 from skewbench.model_inputs import ModelCaller
 from skewbench.module_state import Modes
+from skewbench.scorer import ForwardPass, Loader, Scorer
 from skewbench.torch_task import TorchTask
 
 PROBE_SAMPLES = 4
@@ -31,15 +34,6 @@ class Selection:
     indices: list[int]
 
 
-@dataclass
-class ForwardPass:
-    """What one batch gives. The scores and the target may be None."""
-
-    loss: Tensor
-    scores: Tensor | None
-    target: object
-
-
 class TaskRunner:
     """Computes the gradients and evaluations of all workers of a rank.
 
@@ -48,7 +42,8 @@ class TaskRunner:
 
     Attributes:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
-        has_accuracy: whether the model's outputs are class scores.
+        has_accuracy, metric_names, evaluations_add_up: see Scorer.
+        notes: sentences for the log.
         eval_batch: the most samples to pass to evaluate().
     """
 
@@ -65,17 +60,15 @@ class TaskRunner:
         self._flat = None
         self._modes = Modes(self._modules)
         self.notes = list(self._modes.notes)
-        self._probe()
-        self.tensors = self._flat.tensors
-        self.has_accuracy = self._align is not None
-        self.eval_batch = task.eval_batch
-
-    def _probe(self) -> None:
-        """Runs the model on a few samples, to learn what its outputs mean and which tensors it changes."""
         self._share_module()
-        evaluation = self._forward(self._spread_batch(PROBE_SAMPLES).load(), is_training=False)
-        self._align = model_outputs.find_alignment(evaluation.loss, evaluation.scores, evaluation.target)
+        self.tensors = self._flat.tensors
+        self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
         self._flat.release()
+        self.notes += self._scorer.notes
+        self.has_accuracy = self._scorer.has_accuracy
+        self.metric_names = self._scorer.metric_names
+        self.evaluations_add_up = self._scorer.adds_up
+        self.eval_batch = task.eval_batch
 
     def _share_module(self) -> None:
         """Prepares the module to serve many workers, and notes the input that it does not use."""
@@ -137,7 +130,8 @@ class TaskRunner:
             batch = self._task.collate(list(zip(images, labels.tolist())))
         return batches.apply(lambda tensor: tensor.to(self._device), batch), count
 
-    def _forward(self, batch: object, is_training: bool) -> ForwardPass:
+    def _forward(self, batch: object, is_training: bool, watcher: TorchFunctionMode | None = None) -> ForwardPass:
+        """Runs the model and the loss. `watcher` sees the calls of whichever computes the loss."""
         self._modes.set(is_training)
         target = batches.target_of(batch)
         if target is None and self._task.loss is not None:
@@ -146,16 +140,19 @@ class TaskRunner:
                 "or a dict with the key 'label' or 'labels'"
             )
         with torch.set_grad_enabled(is_training):
-            output = self._call_model(batch)
             if self._task.loss is None:
+                with loss_terms.watching(watcher):
+                    output = self._call_model(batch)
                 loss = model_outputs.loss_of(output)
             else:
-                loss = self._task.loss(model_outputs.unwrap(output), target)
+                output = model_outputs.unwrap(self._call_model(batch))
+                with loss_terms.watching(watcher):
+                    loss = self._task.loss(output, target)
         if not torch.is_tensor(loss):
             raise Error(f"the loss must be a scalar tensor, but has the type {type(loss).__name__}")
         if loss.numel() != 1:
             raise Error(f"the loss must be a scalar tensor, but has the shape {tuple(loss.shape)}")
-        return ForwardPass(loss, model_outputs.scores_of(output), target)
+        return ForwardPass(loss, output)
 
     @functools.cached_property
     def _labels(self) -> dict[str, list[int]]:
@@ -195,6 +192,8 @@ class TaskRunner:
     def place(self, offsets: Sequence[int]) -> None:
         """Sets the first element of each of `tensors` in a vector."""
         self._flat.place(offsets)
+        statistics = [at for at, (_, kind, _, _) in zip(offsets, self.tensors) if kind == "running_statistic"]
+        self._parameter_range = slice(min(statistics, default=None))
 
     def initial_parameters(self, out: Tensor) -> None:
         """Writes the model's initial values to the vector `out`, with zeros in the gaps."""
@@ -213,30 +212,44 @@ class TaskRunner:
         """Selects samples. They are loaded on use, so that random transforms draw from the worker's key."""
         return Selection(part, batches.as_list(indices))
 
-    def gradient(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]) -> float:
+    def gradient(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> float | None:
         """Writes the gradient at the vector `x` and the batch's statistics to `out`, and returns the mean loss.
 
         `batch` comes from batch(), or is (images [count, C, H, W], labels [count]). `key` is (seed, worker, samples
-        drawn earlier). It seeds the global generators of torch, random and numpy.
+        drawn earlier). It seeds the global generators of torch, random and numpy. The loss is None if it is a mean
+        over no targets.
         """
-        batch, _ = self._load(batch, key)
+        samples, _ = self._load(batch, key)
         self._flat.bind(x)
-        loss = self._forward(batch, is_training=True).loss
-        self._flat.finish_training(loss, x, out, self._replay(batch, key))
-        return loss.item()
+        loss = self._forward(samples, is_training=True).loss
+        self._flat.finish_training(loss, x, out, self._replay(samples, key))
+        if not math.isnan(loss.item()) or not self._has_no_targets(x, batch, key):
+            return loss.item()
+        if not out[self._parameter_range].isfinite().all():  # a hand-written mean has divided by 0
+            out[self._parameter_range] = 0
+        return None
 
-    def evaluate(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor]) -> tuple[float, float, float]:
-        """Returns the sums of the loss, the top-1 hits and the top-5 hits over a batch.
-
-        For sequences, the hits are the number of samples times the accuracy per token.
-        """
-        key = batch.indices[:1] if isinstance(batch, Selection) else ()
-        batch, count = self._load(batch, key)
+    def _has_no_targets(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], key: Sequence[int]) -> bool:
+        """Repeats a training batch whose loss was NaN, and returns whether that was a mean over no targets."""
+        watcher = loss_terms.TermWatcher()
         self._flat.bind(x)
-        result = self._forward(batch, is_training=False)
+        loss = self._forward(self._load(batch, key)[0], is_training=True, watcher=watcher).loss
         self._flat.release()
-        loss_sum = result.loss.item() * count
-        if not self.has_accuracy:
-            return loss_sum, 0.0, 0.0
-        top1, top5, targets = model_outputs.count_hits(*self._align(result.scores, result.target))
-        return loss_sum, top1 * count / max(targets, 1), top5 * count / max(targets, 1)
+        return loss_terms.has_no_targets(watcher.terms_of(loss))
+
+    def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
+        key = batch.indices[:1] if isinstance(batch, Selection) else ()
+        return lambda: self._load(batch, key)
+
+    def evaluate(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], is_last: bool = True) -> tuple[float, ...]:
+        """Adds a batch to the evaluation of the vector `x`.
+
+        After the last batch, it returns the sums of the loss, the top-1 hits and the top-5 hits, then the weight that
+        divides the first and the number of targets that divides the others, then the metrics. Before, it returns ().
+        """
+        self._flat.bind(x)
+        self._scorer.add(self._loader(batch))
+        self._flat.release()
+        return self._scorer.finish() if is_last else ()

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from torch import nn
 from torch.utils.data import Dataset
 
 from skewbench import Error, batches
+from skewbench.metrics import check_metrics
 
 
 class TorchTask:
@@ -16,8 +17,8 @@ class TorchTask:
     A sample is a tuple (inputs..., target), or a dict with the target under "label" or "labels". A tuple's inputs are
     passed to the model by position. A dict's are passed by name, without the columns that forward() does not take.
 
-    Accuracy is reported if the model returns class scores: [batch, classes] for targets [batch], or per token
-    [batch, length, classes] or [batch, classes, length] for targets [batch, length].
+    Accuracy is reported if the loss shows which output holds class scores, and which targets count. Otherwise the log
+    says so, and `metrics` can supply one.
 
     Args:
         model: any nn.Module. Its parameters, as float32, are every worker's initial vector.
@@ -29,6 +30,9 @@ class TorchTask:
             sample. The default is the targets. If they are not classes, all samples get the same label.
         collate: turns a list of samples into a batch, like a DataLoader's collate_fn.
         test_labels: the same for the test set. The default is `labels`, unless that is a sequence.
+        metrics: {name: function(output, target)}. A function gets the outputs and targets of all test samples at
+            once, and returns a number. An object with reset(), update(output, target) and compute() gets them batch
+            by batch instead. "accuracy", a fraction, replaces the suite's.
         eval_batch: samples per forward pass in evaluation.
         find_unused_parameters: gives a zero gradient to a parameter that a batch does not reach. Otherwise such a
             parameter is an error, as in DistributedDataParallel.
@@ -47,6 +51,7 @@ class TorchTask:
         collate: Callable | None = None,
         *,
         test_labels: Sequence | str | Callable | None = None,
+        metrics: Mapping[str, object] | None = None,
         eval_batch: int = 128,
         find_unused_parameters: bool = False,
     ) -> None:
@@ -56,6 +61,8 @@ class TorchTask:
             raise Error(f"loss= must be a function or an instance of a module, but is {loss!r}")
         if not isinstance(eval_batch, int) or eval_batch < 1:
             raise Error(f"eval_batch= must be a positive integer, but is {eval_batch!r}")
+        if metrics is not None:
+            check_metrics(metrics)
         batches.check_dataset("train", train)
         batches.check_dataset("test", test)
         self.model = model
@@ -65,5 +72,6 @@ class TorchTask:
         self.collate = collate
         self.labels = labels
         self.test_labels = test_labels
+        self.metrics = dict(metrics or {})
         self.eval_batch = eval_batch
         self.find_unused_parameters = find_unused_parameters

@@ -293,13 +293,14 @@ class DataTest(TaskTest):
             (lambda m, t: (9 * F.one_hot(t, 6) + m.fc.bias).mT, F.cross_entropy),
             (next_token, None),
         ):
-            self.assertEqual(Worker(Module(function), TensorDataset(TOKENS, target), loss).evaluate()[1:], (50, 50))
+            _, top1, top5, _, targets = Worker(Module(function), TensorDataset(TOKENS, target), loss).evaluate()
+            self.assertEqual((top1 / targets, top5 / targets), (1, 1))
 
     def test_ties_go_to_the_lower_class_and_nan_misses(self):
         worker = Worker(Module(), TensorDataset(X, torch.arange(200) % 6))
         for value, hits in ((0, (9, 42)), (torch.nan, (0, 0))):
             worker.x.fill_(value)
-            self.assertEqual(worker.evaluate()[1:], hits)
+            self.assertEqual(worker.evaluate()[1:3], hits)
 
 
 class ErrorTest(TaskTest):

@@ -53,7 +53,7 @@ class TwoTensors : public Task<double> {
   Evaluation evaluate(const double* x, const Batch& batch) override {  // a worker has one sample, so the batch repeats it
     std::vector<double> ignored(static_cast<std::size_t>(layout_.size()));
     const auto count = static_cast<double>(batch.count);
-    return {count * loss_and_gradient(x, batch, ignored.data()), 0, count};
+    return Evaluation::of_samples(batch.count, count * loss_and_gradient(x, batch, ignored.data()), 0, count);
   }
 
  private:

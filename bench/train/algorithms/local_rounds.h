@@ -94,7 +94,7 @@ class LocalRounds : public Algorithm {
       for (int64_t k = batches * since_average_ / steps; k < batches * (since_average_ + 1) / steps; ++k) {
         const int64_t count = std::min(batch, shard - k % per_pass * batch);
         const double loss = ctx.loss_and_gradient(i, ctx.x(i), ctx.draw(i, count), ctx.gradient());
-        ctx.record_loss(i, loss * static_cast<double>(count) / static_cast<double>(batch));  // the run averages over full batches
+        ctx.record_loss_of_part(i, loss, count);
         update(i, resets ? k : round * batches + k);
       }
     });

@@ -65,7 +65,8 @@ class TravellingModels {
 
   double accuracy(int worker, const T* model, const Batch& batch) {
     const Evaluation result = ctx_.evaluate(worker, model, batch);
-    return (ctx_.task().has_classes() ? result.correct : -result.loss_sum) / static_cast<double>(batch.count);
+    if (result.loss_weight == 0) return 0;  // no target counts, so all models are equally good
+    return ctx_.task().has_classes() ? result.accuracy() : -result.loss();
   }
 
   Context<T>& ctx_;

@@ -196,7 +196,7 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
         for (Sums& part : sums) total += std::exchange(part, {});
       });
   settle();
-  return {total.loss_sum, static_cast<double>(total.correct), static_cast<double>(total.correct_top5)};
+  return Evaluation::of_samples(n, total.loss_sum, static_cast<double>(total.correct), static_cast<double>(total.correct_top5));
 }
 
 template <class T>

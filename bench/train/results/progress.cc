@@ -50,7 +50,7 @@ void Progress::step(int64_t step, double seconds) {
   is_dirty_ = true;
 }
 
-void Progress::evaluation(const EvaluationRow& row) {
+void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) {
   if (!is_active_) return;
   clear();
   const auto spread = [](const std::vector<double>& values) {
@@ -68,6 +68,7 @@ void Progress::evaluation(const EvaluationRow& row) {
   } else {
     line += fmt::format("  average {:.4g}", row.loss_of_average);
   }
+  if (!metrics.empty()) line += "  " + metrics;
   line += fmt::format("  consensus {:.2g}  {:.1f} s", row.consensus_distance, row.seconds_total);
   const double training = row.seconds_total - (row.seconds_evaluation.empty() ? 0 : std::ranges::max(row.seconds_evaluation));
   if (row.samples > 0 && training > 0) line += fmt::format("  {:.0f} samples/s", static_cast<double>(row.samples) / training);

@@ -14,9 +14,10 @@ class Progress {
   /// Writes to `out` only if `is_active` (rank 0). The self-updating line appears if `out` is a terminal.
   Progress(std::FILE* out, bool is_active, int64_t steps, double epochs);
 
-  void headline(const std::string& text);     ///< prints a permanent line
-  void step(int64_t step, double seconds);    ///< at most five updates a second
-  void evaluation(const EvaluationRow& row);  ///< one line with loss, accuracy [min max], average, consensus, time, samples/s
+  void headline(const std::string& text);   ///< prints a permanent line
+  void step(int64_t step, double seconds);  ///< at most five updates a second
+  /// Prints one line with loss, accuracy [min max], average, the text `metrics`, consensus, time and samples/s.
+  void evaluation(const EvaluationRow& row, const std::string& metrics = "");
 
  private:
   void clear();

@@ -32,7 +32,9 @@ class Pca : public Task<float> {
   double lowest_loss() const override { return 0; }
   void initial_parameters(uint64_t seed, float* v) const override;  ///< in a random direction
   double loss_and_gradient(const float* v, const Batch& batch, float* gradient) override;
-  Evaluation evaluate(const float* v, const Batch& samples) override { return {static_cast<double>(samples.count) * error(v), 0, 0}; }
+  Evaluation evaluate(const float* v, const Batch& samples) override {
+    return Evaluation::of_samples(samples.count, static_cast<double>(samples.count) * error(v));
+  }
 
  private:
   double error(const float* v) const;

@@ -34,10 +34,11 @@ TensorKind tensor_kind_named(const std::string& name) {
   fail("Python describes a tensor of the unknown kind '{}'", name);
 }
 
-/// Unlike operator>>, this reads nan and inf.
+/// Unlike operator>>, this reads nan and inf, and None as kNoTargets.
 double next_number(std::istream& words) {
   std::string word;
   words >> word;
+  if (word == "None") return kNoTargets;
   return std::strtod(word.c_str(), nullptr);
 }
 
@@ -58,6 +59,13 @@ PythonTask::PythonTask(const Settings& settings, int local_rank)
       call(fmt::format("load {} {} {} {}", settings.hyper.seed, settings.threads,
                        is_on_gpu_ ? fmt::format("cuda:{}", local_rank % device::count()) : "cpu", settings.kernels.precision));
   reply >> python_.python_version >> python_.pytorch_version >> digits_ >> has_accuracy_ >> takes_images_ >> evaluation_batch_;
+  reply = call("metrics");
+  reply >> evaluations_add_up_;
+  metric_names_.assign(std::istream_iterator<std::string>(reply), {});
+  REQUIRE(metric_names_.size() <= kMaxMetrics, "metrics= has {} entries besides the accuracy, but at most {} are possible",
+          metric_names_.size(), kMaxMetrics);
+  reply = call("notes");
+  for (std::string note; std::getline(reply >> std::ws, note);) notes_.push_back(note);
   reply = call("tensors");
   const std::string table = reply.str();
   digits_ += fmt::format("{:08x}", checksum_of(table.data(), std::ssize(table)));
@@ -121,12 +129,15 @@ double PythonTask::loss_and_gradient(const float* parameters, const Batch& batch
 
 Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   const std::string x = share_parameters(parameters);
-  Evaluation sums;
+  std::istringstream reply;
   for (int64_t first = 0; first < samples.count; first += evaluation_batch_) {
-    std::istringstream reply =
-        call(fmt::format("evaluate {} {}", x, share_samples(samples, first, std::min(evaluation_batch_, samples.count - first))));
-    for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5}) *sum += next_number(reply);
+    const int64_t count = std::min(evaluation_batch_, samples.count - first);
+    const bool is_last = first + count == samples.count;
+    reply = call(fmt::format("evaluate {} {} {:d}", x, share_samples(samples, first, count), is_last));
   }
+  Evaluation sums;
+  for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5, &sums.loss_weight, &sums.targets}) *sum = next_number(reply);
+  for (std::size_t m = 0; m < metric_names_.size(); ++m) sums.metrics[m] = next_number(reply);
   return sums;
 }
 

@@ -27,9 +27,14 @@ class PythonTask : public Task<float> {
   const std::string& digits() const { return digits_; }            ///< checksums of the layout and of what Python holds outside the vector
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 
+  /// Sentences for the log about what the task's numbers mean, or why one is missing.
+  const std::vector<std::string>& notes() const { return notes_; }
+
   const Layout& layout() const override { return layout_; }
   double flops_per_sample() const override { return 0; }
   bool has_classes() const override { return has_accuracy_; }
+  std::vector<std::string> metric_names() const override { return metric_names_; }
+  bool evaluations_add_up() const override { return evaluations_add_up_; }
   Memory memory() const override { return memory_; }
   void use_memory(Memory memory) override { memory_ = memory; }
   void initial_parameters(uint64_t seed, float* parameters) const override;
@@ -60,7 +65,8 @@ class PythonTask : public Task<float> {
   Layout layout_;
   std::string digits_;
   mutable uint64_t initial_checksum_ = 0;
-  bool has_accuracy_ = false, takes_images_ = false;
+  std::vector<std::string> metric_names_, notes_;
+  bool evaluations_add_up_ = true, has_accuracy_ = false, takes_images_ = false;
   int64_t evaluation_batch_ = 1, sample_bytes_ = 0;
 };
 

@@ -287,7 +287,7 @@ double Quadratics::loss_and_gradient(const double* parameters, const Batch& batc
 }
 
 Evaluation Quadratics::evaluate(const double* parameters, const Batch& samples) {
-  Evaluation result;
+  Evaluation result = Evaluation::of_samples(samples.count, 0);
   for (int64_t i = 0; i < samples.count; ++i) result.loss_sum += loss(parameters, sample(samples, i));
   return result;
 }

@@ -4,11 +4,13 @@
 // the parameters and samples, and memory does not grow with the worker count.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <limits>
 #include <string>
+#include <vector>
 
 #include "kernels/augment/augment.h"
 #include "kernels/base/layout.h"
@@ -31,9 +33,36 @@ struct Batch {
   augment::Problem change{};                 ///< image geometry for `changes`
 };
 
-/// Sums over samples. Without classes, only the loss is meaningful. A sequence counts by the fraction of its tokens that are correct.
+/// The training loss of a batch in which no target counts, as when all are padding. It is left out of the mean, and is no divergence.
+constexpr double kNoTargets = std::numeric_limits<double>::lowest();
+
+constexpr std::size_t kMaxMetrics = 16;
+
+/// Sums over samples, and what to divide them by. Without classes, only the loss is meaningful.
 struct Evaluation {
   double loss_sum = 0, correct = 0, correct_top5 = 0;
+  double loss_weight = 0;                     ///< what the loss's mean divides by: samples, counted targets or their class weights
+  double targets = 0;                         ///< the predictions that count
+  std::array<double, kMaxMetrics> metrics{};  ///< the values of Task::metric_names(); they are no sums
+
+  /// For `count` samples that have one target each, and the same weight.
+  static Evaluation of_samples(int64_t count, double loss_sum, double correct = 0, double correct_top5 = 0) {
+    return {loss_sum, correct, correct_top5, static_cast<double>(count), static_cast<double>(count)};
+  }
+
+  /// Adds the sums of further samples.
+  void add(const Evaluation& other) {
+    loss_sum += other.loss_sum;
+    correct += other.correct;
+    correct_top5 += other.correct_top5;
+    loss_weight += other.loss_weight;
+    targets += other.targets;
+  }
+
+  // NaN if no target counts.
+  double loss() const { return loss_sum / loss_weight; }
+  double accuracy() const { return correct / targets; }
+  double accuracy_top5() const { return correct_top5 / targets; }
 };
 
 template <class T>
@@ -44,6 +73,11 @@ class Task {
   virtual const Layout& layout() const = 0;
   virtual double flops_per_sample() const = 0;  ///< forward and backward, by the suite's convention; 0 if not meaningful
   virtual bool has_classes() const = 0;
+
+  /// Names what evaluate() computes besides loss and accuracy, at most kMaxMetrics.
+  virtual std::vector<std::string> metric_names() const { return {}; }
+  /// Returns whether the evaluations of two sets of samples add up to that of their union. With metrics they do not.
+  virtual bool evaluations_add_up() const { return true; }
 
   /// Returns the minimum of the mean test loss, or NaN if it is unknown.
   virtual double lowest_loss() const { return std::numeric_limits<double>::quiet_NaN(); }
@@ -68,7 +102,7 @@ class Task {
   /// Writes the initial vector [layout().size()] on the host, gaps zero; the same for every worker.
   virtual void initial_parameters(uint64_t seed, T* parameters) const = 0;
 
-  /// Writes the whole gradient [layout().size()] of sum_i w_i loss_i / count at `parameters` and returns that loss.
+  /// Writes the whole gradient [layout().size()] of sum_i w_i loss_i / count at `parameters` and returns that loss, or kNoTargets.
   /// Gaps are zero; the range of a running statistic receives the statistic of this batch, which the optimiser folds in.
   virtual double loss_and_gradient(const T* parameters, const Batch& batch, T* gradient) = 0;
 

@@ -1,0 +1,116 @@
+"""Computes the entries of a task's metrics= over all batches of an evaluation."""
+
+from __future__ import annotations
+
+import numbers
+import re
+from collections.abc import Mapping
+
+import torch
+from torch import Tensor
+
+from skewbench import Error, model_outputs
+
+PADDING = -100  # the target that PyTorch's losses ignore
+RESERVED = ("mean", "worst", "average", "top5")  # by `skewbench report --metric`
+_ADVICE = "so give metrics= objects with reset(), update(output, target) and compute(), which see one batch at a time"
+
+
+def _is_accumulator(metric: object) -> bool:
+    return all(callable(getattr(metric, method, None)) for method in ("reset", "update", "compute"))
+
+
+def check_metrics(metrics: object) -> None:
+    """Raises Error unless `metrics` is as TorchTask describes it."""
+    if not isinstance(metrics, Mapping):
+        raise Error(f"metrics= must be a dict such as {{'f1': function}}, but has the type {type(metrics).__name__}")
+    for name, metric in metrics.items():
+        if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z]\w*", name, re.ASCII):
+            raise Error(f"a name in metrics= must be a letter followed by letters, digits or _, but is {name!r}")
+        if name in RESERVED or name.endswith("_of_average"):
+            raise Error(f"the name {name!r} in metrics= has a meaning in reports, so choose another")
+        if isinstance(metric, type) or not (callable(metric) or _is_accumulator(metric)):
+            raise Error(
+                f"metrics[{name!r}] must be a function or an object with reset, update and compute, but is {metric!r}"
+            )
+
+
+def _join(name: str, tensors: list[Tensor], counts: list[int], may_pad: bool) -> Tensor | None:
+    """Concatenates a tensor's batches. Returns None if it does not have a part for each sample, as a loss does not."""
+    if any(tensor.dim() == 0 or len(tensor) % count for tensor, count in zip(tensors, counts)):
+        return None
+    shapes = sorted({tuple(tensor.shape[1:]) for tensor in tensors})
+    if len(shapes) == 1:
+        return torch.cat(tensors)
+    if not may_pad or len({len(shape) for shape in shapes}) > 1:
+        raise Error(f"a sample's {name} has the shape {shapes[0]} in one batch and {shapes[-1]} in another, {_ADVICE}")
+    longest = [max(sizes) for sizes in zip(*shapes)]
+    padded = []
+    for tensor in tensors:
+        whole = tensor.new_full((len(tensor), *longest), PADDING if tensor.dtype == torch.int64 else 0)
+        whole[tuple(slice(size) for size in tensor.shape)] = tensor
+        padded.append(whole)
+    return torch.cat(padded)
+
+
+def _concatenate(name: str, parts: list, counts: list[int], may_pad: bool) -> object:
+    """Returns the outputs or targets of several batches in the form of a single batch."""
+    if parts[0] is None:
+        return None
+    if isinstance(parts[0], list) and [len(part) for part in parts] == counts and name == "target":
+        return [value for part in parts for value in part]  # strings, or a detector's boxes
+    tensors = [model_outputs.tensors_of(part) for part in parts]
+    if not tensors[0] or any(each.keys() != tensors[0].keys() for each in tensors):
+        raise Error(f"the {name}s of the batches cannot be concatenated, {_ADVICE}")
+    joined = {path: _join(name, [each[path] for each in tensors], counts, may_pad) for path in tensors[0]}
+    if all(tensor is None for tensor in joined.values()):
+        raise Error(f"no tensor of the {name} has the samples along its first axis, {_ADVICE}")
+    return model_outputs.map_tensors(lambda path, _: joined[path], parts[0])
+
+
+def _number(name: str, value: object) -> float:
+    if getattr(value, "shape", None) in ((), (1,)):
+        value = value.item()
+    if not isinstance(value, numbers.Real):
+        raise Error(f"metrics[{name!r}] must return one number, but returned {' '.join(repr(value).split())[:60]}")
+    if name == "accuracy" and (value < 0 or value > 1):
+        raise Error(f"metrics['accuracy'] must return a fraction from 0 to 1, but returned {value:g}")
+    return float(value)
+
+
+def _copy(output: object, device: torch.device | str | None = None) -> object:
+    return model_outputs.map_tensors(lambda _, tensor: tensor.detach().to(device, copy=True), output)
+
+
+class Metrics:
+    """One evaluation of the user's metrics. Each gets copies, so that it may change its arguments."""
+
+    def __init__(self, metrics: Mapping) -> None:
+        self._metrics = metrics
+        self._accumulators = {id(each): each for each in metrics.values() if _is_accumulator(each)}.values()
+        self._has_functions = not all(map(_is_accumulator, metrics.values()))
+        self._outputs, self._targets, self._counts = [], [], []
+        for metric in self._accumulators:
+            metric.reset()
+
+    def add(self, output: object, target: object, count: int) -> None:
+        """Takes a batch of `count` samples."""
+        for metric in self._accumulators:
+            metric.update(_copy(output), _copy(target))
+        if self._has_functions:
+            self._outputs.append(_copy(output, "cpu"))
+            self._targets.append(_copy(target, "cpu"))
+            self._counts.append(count)
+
+    def compute(self) -> dict[str, float]:
+        """Returns the values by name. Raises Error if one is no number, or if the batches do not fit together."""
+        may_pad = any(torch.is_tensor(target) and (target.long() == PADDING).any() for target in self._targets)
+        values = {}
+        for name, metric in self._metrics.items():
+            if _is_accumulator(metric):
+                value = metric.compute()
+            else:
+                output = _concatenate("output", self._outputs, self._counts, may_pad)
+                value = metric(output, _concatenate("target", self._targets, self._counts, may_pad))
+            values[name] = _number(name, value)
+        return values

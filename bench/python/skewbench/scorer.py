@@ -1,0 +1,237 @@
+"""Turns batches into a test loss, an accuracy and metrics that do not depend on how the samples were batched."""
+
+from __future__ import annotations
+
+import math
+import random
+import warnings
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import torch
+from torch import Tensor
+
+from skewbench import batches, class_scores, loss_terms, model_outputs
+from skewbench.loss_terms import Term
+from skewbench.metrics import Metrics
+from skewbench.torch_task import TorchTask
+
+PROBE_SAMPLES = (2, 5)  # unequal parts tell a mean over samples from a mean over batches
+PROBE_DRAWS = 50  # in search of samples with a target that counts
+
+HOW_TO_GET_ACCURACY = "pass metrics={'accuracy': function} to TorchTask, where function(output, target) is a fraction"
+
+# Seeds the generators and returns a batch and its number of samples. A second call returns the same.
+Loader = Callable[[], tuple[object, int]]
+
+
+@dataclass
+class ForwardPass:
+    """What one batch gives. `output` is what loss= receives, or else all that the model returns."""
+
+    loss: Tensor
+    output: object
+
+
+class _Observation:
+    """An evaluated batch, and what its loss reveals."""
+
+    def __init__(self, task: TorchTask, forward: Callable[..., ForwardPass], load: Loader) -> None:
+        self._task, self._forward, self._load = task, forward, load
+        batch, self.count = load()
+        self.target = _clone(batches.target_of(batch))  # the user's code may change the batch
+        holders = self.target if self.target is not None else _clone(batch)
+        self.targets = list(model_outputs.tensors_of(holders).values())
+        self._watcher = class_scores.OriginWatcher()
+        result = forward(batch, is_training=False, watcher=self._watcher)
+        self.loss = result.loss.item()
+        self.output = result.output
+        self.terms = self._watcher.terms_of(result.loss)
+        if len(self.terms) < 2:
+            self.terms = [Term(self.loss, self.terms[0].divisor if self.terms else 1)]
+        self.is_empty = loss_terms.has_no_targets(self.terms)
+        self.predictions = None
+        self.counted = 0
+
+    def gradient(self, path: model_outputs.Path, noise: float) -> Tensor | None:
+        """Returns the loss's gradient at equal scores in the place of an output, or None if it has none."""
+        scores = model_outputs.tensors_of(self.output)[path]
+        equal = class_scores.EqualScores(self._watcher.origin_of(scores), noise)
+        try:
+            with torch.no_grad():
+                loss, substitute = self._loss_with(equal, path)
+            (gradient,) = torch.autograd.grad(loss, equal.leaf)
+            in_order_of_leaf = torch.empty_like(equal.leaf).copy_(gradient)
+            return in_order_of_leaf.as_strided(substitute.shape, substitute.stride())
+        except Exception:  # the loss does not use this output, or rejects such values
+            return None
+
+    def _loss_with(self, equal: class_scores.EqualScores, path: model_outputs.Path) -> tuple[Tensor, Tensor]:
+        if self._task.loss is None:
+            result = self._forward(self._load()[0], is_training=False, watcher=equal)
+            return result.loss, model_outputs.tensors_of(result.output)[path]
+        output = model_outputs.map_tensors(lambda at, each: equal.replace(each) if at == path else each, self.output)
+        with loss_terms.watching(equal):
+            return self._task.loss(output, _clone(self.target)), equal.leaf
+
+    def read_scores(self, place: class_scores.Place) -> bool:
+        """Sets `predictions` and `counted`. Returns False if the loss does not show the targets of this batch."""
+        scores = model_outputs.tensors_of(self.output).get(place.path)
+        gradient = self.gradient(place.path, 0) if scores is not None and scores.dim() > place.axis else None
+        if gradient is not None:
+            self.predictions = class_scores.read_gradient(scores, gradient, place.axis, self.targets)
+        if self.predictions is None:
+            return self.is_empty or self.loss == 0
+        self.counted = len(self.predictions.target)
+        return True
+
+    def weighted(self, rule: str, divided: list[bool]) -> list[tuple[float, float]]:
+        """Returns the sum and the weight of each term of the loss. `divided` says which have a divisor of their own."""
+        has_nothing = self.is_empty or (self.predictions is not None and self.counted == 0)
+        if rule == "divisors" and len(self.terms) == len(divided):
+            sums = []
+            for term, has_divisor in zip(self.terms, divided):
+                weight = term.divisor if has_divisor else self.count
+                is_void = term.divisor == 0 or (has_nothing and has_divisor and term.value == 0 and weight <= 1)
+                sums.append((0.0, 0.0) if is_void else (term.value * weight, weight))
+            return sums
+        if rule == "sum":
+            return [(self.loss, self.count)]
+        if has_nothing:
+            return []
+        weight = self.counted if rule == "targets" else self.count
+        return [(self.loss * weight, weight)]
+
+
+def _clone(batch: object) -> object:
+    return model_outputs.map_tensors(lambda _, tensor: tensor.clone(), batch)
+
+
+class _LossSums:
+    """Adds up the terms of a loss over batches."""
+
+    def __init__(self) -> None:
+        self.sums, self.weights = [0.0], [0.0]
+
+    def add(self, weighted: list[tuple[float, float]]) -> None:
+        for index, (total, weight) in enumerate(weighted):
+            if index == len(self.sums):
+                self.sums.append(0.0)
+                self.weights.append(0.0)
+            self.sums[index] += total
+            self.weights[index] += weight
+
+    def total(self) -> tuple[float, float]:
+        """Returns a sum and a weight whose quotient is the loss. The weight is 0 if no target counts."""
+        if len(self.sums) == 1:
+            return self.sums[0], self.weights[0]
+        means = [total / weight for total, weight in zip(self.sums, self.weights) if weight != 0]
+        weight = max(self.weights, key=abs)
+        return sum(means) * weight, weight
+
+
+class Scorer:
+    """Evaluates a task. The constructor runs the model on a few test samples, to learn what its loss means.
+
+    Args:
+        forward: forward(batch, is_training, watcher) runs the model and the loss.
+        loader: loader(indices) is the Loader of these test samples.
+
+    Attributes:
+        has_accuracy: whether the loss shows the class scores, or metrics= has an accuracy.
+        metric_names: the other entries of metrics=.
+        adds_up: whether the results of two evaluations can be added.
+        notes: sentences for the log.
+    """
+
+    def __init__(self, task: TorchTask, forward: Callable[..., ForwardPass], loader: Callable[..., Loader]) -> None:
+        self._task, self._forward = task, forward
+        self.metric_names = [name for name in task.metrics if name != "accuracy"]
+        self.notes = []
+        self._place = None
+        probes = [self._samples_with_targets(loader, count) for count in PROBE_SAMPLES]
+        whole = self._observe(loader(probes[0] + probes[1]))
+        if "accuracy" not in task.metrics:
+            self._place = class_scores.find_place(whole.output, whole.targets, whole.gradient)
+        if self._place:
+            whole.read_scores(self._place)
+        elif not task.metrics:
+            self.notes.append(
+                f"no accuracy, as the loss does not show which outputs are class scores; {HOW_TO_GET_ACCURACY}"
+            )
+        self._choose_weights(whole, [self._observe(loader(indices)) for indices in probes])
+        self.has_accuracy = self._place is not None or "accuracy" in task.metrics
+        self.adds_up = not task.metrics and (self._rule != "divisors" or len(self._divided) == 1)
+        self._reset()
+
+    def _samples_with_targets(self, loader: Callable[..., Loader], count: int) -> list[int]:
+        """Draws test samples until the loss counts one of their targets."""
+        generator = random.Random(count)
+        for _ in range(PROBE_DRAWS):
+            indices = [generator.randrange(len(self._task.test)) for _ in range(count)]
+            seen = self._observe(loader(indices))
+            if not seen.is_empty and seen.loss != 0:
+                break
+        return indices
+
+    def _observe(self, load: Loader) -> _Observation:
+        seen = _Observation(self._task, self._forward, load)
+        if self._place and not seen.read_scores(self._place):
+            seen.counted = math.nan
+        return seen
+
+    def _choose_weights(self, whole: _Observation, parts: list[_Observation]) -> None:
+        """Picks the first rule by which the losses of the parts give the loss of the whole."""
+        rules = ["targets", "samples", "sum"] if self._place else ["samples", "sum"]
+        self._divided = []
+        alike = [seen.terms for seen in (whole, *parts) if len(seen.terms) == len(whole.terms)]
+        if len(alike) > 1:
+            self._divided = [len({term.divisor for term in terms}) > 1 for terms in zip(*alike)]
+        if any(self._divided):
+            rules.insert(0, "divisors")
+        for self._rule in rules:
+            sums = _LossSums()
+            for part in parts:
+                sums.add(part.weighted(self._rule, self._divided))
+            total, weight = sums.total()
+            expected = whole.loss if self._rule == "sum" else whole.loss * weight
+            if math.isclose(total, expected, rel_tol=1e-4):
+                if self._rule == "sum":
+                    self.notes.append("the loss is a sum over the batch; the test loss is that sum per sample")
+                return
+        self._rule = "divisors" if any(self._divided) else "samples"
+        if math.isfinite(whole.loss):
+            self.notes.append(
+                "the loss of a batch is random or not the mean over its parts, so the test loss depends on eval_batch"
+            )
+
+    def _reset(self) -> None:
+        self._loss = _LossSums()
+        self._top1 = self._top5 = self._targets = 0
+        self._metrics = Metrics(self._task.metrics)
+
+    def add(self, load: Loader) -> None:
+        """Evaluates a batch with the model as it is bound."""
+        seen = self._observe(load)
+        rule = self._rule
+        if math.isnan(seen.counted) and math.isfinite(seen.loss):
+            warnings.warn(f"no accuracy, as the loss of a batch hides its targets; {HOW_TO_GET_ACCURACY}", stacklevel=1)
+            rule = "samples" if rule == "targets" else rule
+        self._loss.add(seen.weighted(rule, self._divided))
+        self._targets += seen.counted
+        if seen.predictions:
+            top1, top5 = seen.predictions.hits()
+            self._top1 += top1
+            self._top5 += top5
+        output = model_outputs.unwrap(seen.output)
+        self._metrics.add(output, seen.target, seen.count)
+
+    def finish(self) -> tuple[float, ...]:
+        """Ends an evaluation. Returns the fields of Evaluation in bench/train/tasks/task.h, in their order."""
+        loss_sum, loss_weight = self._loss.total()
+        top1, top5, targets = self._top1, self._top5, self._targets
+        values = self._metrics.compute()
+        if "accuracy" in values:
+            top1, top5, targets = values.pop("accuracy"), math.nan, 1
+        self._reset()
+        return loss_sum, top1, top5, loss_weight, targets, *values.values()

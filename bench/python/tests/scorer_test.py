@@ -1,0 +1,199 @@
+"""Tests that loss, accuracy and metrics are those of the whole test set, or that there is no number."""
+
+import math
+
+import pytest
+import torch
+from torch import nn
+from torch.nn import functional as F
+from torch.utils.data import TensorDataset
+
+from skewbench import Error, TorchTask
+from skewbench.task_runner import TaskRunner
+
+COUNT, CLASSES = 40, 6  # sequences are as long as there are classes
+torch.manual_seed(2)
+TABLE = 3 * torch.eye(CLASSES).roll(1, 1) + torch.randn(CLASSES, CLASSES) / 2
+TOKENS = torch.randint(CLASSES, (COUNT, CLASSES))
+LABELS = torch.where(torch.rand(COUNT, CLASSES) < 0.7, (TOKENS + 1) % CLASSES, TOKENS)
+PADDED = LABELS.masked_fill(torch.arange(CLASSES) >= torch.arange(COUNT)[:, None] // 5 - 1, -100)  # the first 10: all
+WEIGHTS = torch.tensor([1.0, 90, 2, 5, 0.5, 3])
+
+
+class Net(nn.Module):
+    """Returns function(scores [N, length, classes], further inputs)."""
+
+    def __init__(self, function=lambda scores: scores, scale=1):
+        super().__init__()
+        self.table, self.function = nn.Parameter(scale * TABLE), function
+
+    def forward(self, tokens, *others):
+        return self.function(self.table[tokens], *others)
+
+
+def start(model, loss, target, **options):
+    data = target if isinstance(target, list) else TensorDataset(TOKENS, target)
+    runner = TaskRunner(TorchTask(model, loss, data, data, **options))
+    runner.place([0])
+    x = torch.empty(CLASSES * CLASSES)
+    runner.initial_parameters(x)
+    return runner, x
+
+
+def evaluate(runner, x, size):
+    """Returns the loss, the accuracy and the metrics, from batches of `size`."""
+    for first in range(0, COUNT, size):
+        sums = runner.evaluate(x, runner.batch("test", range(COUNT)[first : first + size]), first + size >= COUNT)
+    loss_sum, correct, _, weight, targets, *metrics = sums
+    return loss_sum / weight, correct / targets if runner.has_accuracy else None, *metrics
+
+
+def entropy(scores, target, **options):
+    return F.cross_entropy(scores.flatten(0, 1), target.flatten(), **options)
+
+
+def by_hand(scores, target, power=0):
+    own = scores.log_softmax(-1).gather(-1, target.clamp(min=0)[..., None])[..., 0]
+    return -((1 - own.exp()) ** power * own * (target >= 0)).sum() / (target >= 0).sum()
+
+
+def distilled(scores, target):
+    teacher = (9 * F.one_hot(torch.zeros_like(target), CLASSES)).float().softmax(-1)
+    return 0.1 * entropy(scores, target) + F.kl_div(scores.log_softmax(-1), teacher, reduction="batchmean")
+
+
+def same(scores):
+    return scores
+
+
+# name: (the model's output for its scores, the loss)
+WITH_ACCURACY = {
+    "classes last": (same, entropy),
+    "classes second": (lambda s: s.mT, F.cross_entropy),
+    "features first": (lambda s: (s.flip(2), s), lambda out, y: entropy(out[1], y)),
+    "unused logits": (lambda s: {"logits": -s, "head": s}, lambda out, y: entropy(out["head"], y)),
+    "auxiliary head": (lambda s: (s.flip(2), s), lambda out, y: 0.4 * entropy(out[0], y) + entropy(out[1], y)),
+    "smoothing and weights": (same, lambda s, y: entropy(s, y, label_smoothing=0.2, weight=WEIGHTS)),
+    "z-loss": (same, lambda s, y: entropy(s, y) + 0.1 * s.logsumexp(-1).square().mean()),
+    "log-probabilities": (lambda s: s.log_softmax(-1).mT, F.nll_loss),
+    "probabilities": (lambda s: s.softmax(-1).mT, lambda p, y: F.nll_loss(p.log(), y)),
+    "temperature and prior": (same, lambda s, y: entropy(s / 4 + WEIGHTS.log(), y)),
+    "by hand": (same, by_hand),
+    "focal": (same, lambda s, y: by_hand(s, y, power=2)),
+    "distillation": (same, distilled),
+    "map": (lambda s: s.mT.unflatten(2, (2, 3)), lambda s, y: F.cross_entropy(s, y.unflatten(1, (2, 3)))),
+}
+
+
+def model_and_loss(output, loss, is_inside, scale=1):
+    if is_inside:
+        return Net(lambda s, y: (loss(out := output(s), y), out), scale), None
+    return Net(output, scale), loss
+
+
+def accuracy_of(scores, target, ignored=-100):
+    return (scores.argmax(-1) == target)[target != ignored].double().mean().item()
+
+
+@pytest.mark.parametrize("is_inside", [False, True])
+@pytest.mark.parametrize("name", WITH_ACCURACY)
+def test_the_figures_are_those_of_one_large_batch(name, is_inside):
+    output, loss = WITH_ACCURACY[name]
+    runner, x = start(*model_and_loss(output, loss, is_inside), PADDED)
+    expected = loss(output(TABLE[TOKENS]), PADDED).item(), accuracy_of(TABLE[TOKENS], PADDED)
+    assert runner.notes == []
+    for size in (3, 32):
+        assert evaluate(runner, x, size) == pytest.approx(expected, rel=1e-5)
+
+
+@pytest.mark.parametrize("scale", [0, 1, 300])
+def test_a_shift_inside_the_model_with_another_ignored_target_at_any_saturation(scale):
+    def loss(scores, target):
+        return entropy(scores[:, :-1], target[:, 1:], ignore_index=2, label_smoothing=0.1)
+
+    target = LABELS.roll(1, 1)
+    runner, x = start(Net(lambda s, y: {"loss": loss(s, y), "logits": s.detach()}, scale), None, target)
+    scores = scale * TABLE[TOKENS]
+    expected = loss(scores, target).item(), accuracy_of(scores[:, :-1], target[:, 1:], ignored=2)
+    assert evaluate(runner, x, 7) == pytest.approx(expected, rel=1e-5)
+
+
+WITHOUT_ACCURACY = {
+    "regression": (same, lambda s, y: F.mse_loss(s.softmax(-1) @ torch.arange(6.0), y.float())),
+    "masked regression": (same, lambda s, y: ((s[..., 0] - y).square() * (y > 3)).sum() / (y > 3).sum()),
+    "several labels": (lambda s: s[:, 0], lambda s, y: F.binary_cross_entropy_with_logits(s, (y > 3).float())),
+    "distances": (lambda s: -s, lambda s, y: entropy(-s, y)),
+    "equal heads": (lambda s: (s, s.flip(2)), lambda out, y: entropy(out[0], y) + entropy(out[1], y)),
+    "features": (same, lambda s, y: entropy(F.linear(s, TABLE), y)),
+    "some classes": (lambda s: torch.cat([s, 2 * s], 2), lambda s, y: entropy(s[..., :CLASSES], y)),
+    "hardest": (same, lambda s, y: entropy(s, y, reduction="none").view(y.shape).topk(2).values.mean()),
+}
+
+
+@pytest.mark.parametrize("is_inside", [False, True])
+@pytest.mark.parametrize("name", WITHOUT_ACCURACY)
+def test_a_loss_that_does_not_decide_gives_advice_and_no_accuracy(name, is_inside):
+    output, loss = WITHOUT_ACCURACY[name]
+    runner, x = start(*model_and_loss(output, loss, is_inside), LABELS)
+    assert len(runner.notes) == 1 and "metrics=" in runner.notes[0]
+    assert evaluate(runner, x, 7) == pytest.approx((loss(output(TABLE[TOKENS]), LABELS).item(), None), rel=1e-5)
+
+
+def test_a_sum_is_reported_per_sample_and_a_loss_that_is_no_mean_is_named():
+    runner, x = start(Net(), lambda s, y: entropy(s, y, reduction="sum"), PADDED)
+    assert evaluate(runner, x, 7)[0] == pytest.approx(entropy(TABLE[TOKENS], PADDED, reduction="sum").item() / COUNT)
+    assert "per sample" in runner.notes[0]
+    runner, _ = start(Net(), lambda s, y: entropy(s, y).sqrt(), LABELS)
+    assert "depends on eval_batch" in runner.notes[0]
+
+
+@pytest.mark.parametrize("loss", [entropy, by_hand, lambda s, y: 2 * entropy(s, y, weight=WEIGHTS) + 0 * s.mean()])
+def test_a_batch_without_targets_has_no_loss_but_a_true_nan_stays(loss):
+    runner, x = start(Net(), loss, PADDED)
+    out = torch.ones_like(x)
+    assert runner.gradient(x, runner.batch("train", range(4)), out, (1, 0, 0)) is None
+    assert not out.any()
+    assert math.isnan(runner.gradient(x * math.nan, runner.batch("train", range(20)), out, (1, 0, 0)))
+    assert math.isnan(evaluate(runner, x * math.nan, 7)[0])
+
+
+class Median:
+    def reset(self):
+        self.values = []
+
+    def update(self, output, target):
+        self.values.append(output[target >= 0])
+
+    def compute(self):
+        return torch.cat(self.values).median()
+
+
+def test_metrics_see_the_whole_test_set_however_its_batches_are_padded():
+    def collate(samples):
+        tokens, target = map(torch.stack, zip(*samples))
+        length = max(1, (target >= 0).sum(1).max())
+        return tokens[:, :length], target[:, :length]
+
+    metrics = {"perplexity": lambda s, y: entropy(s, y).exp(), "accuracy": lambda s, y: 0.25, "median": Median()}
+    runner, x = start(Net(), entropy, PADDED, metrics=metrics, collate=collate)
+    loss = entropy(TABLE[TOKENS], PADDED).item()
+    expected = loss, 0.25, math.exp(loss), TABLE[TOKENS][PADDED >= 0].median().item()
+    assert (runner.metric_names, runner.evaluations_add_up) == (["perplexity", "median"], False)
+    for size in (3, 32):
+        assert evaluate(runner, x, size) == pytest.approx(expected, rel=1e-5)
+
+
+@pytest.mark.parametrize(
+    "metrics, message",
+    [
+        (entropy, "must be a dict"),
+        ({"top 1": entropy}, "must be a letter"),
+        ({"worst": entropy}, "choose another"),
+        ({"median": Median}, "must be a function or an object"),
+        ({"all": lambda s, y: s}, "must return one number"),
+        ({"accuracy": lambda s, y: 80}, "fraction from 0 to 1, but returned 80"),
+    ],
+)
+def test_bad_metrics_are_refused(metrics, message):
+    with pytest.raises(Error, match=message):
+        evaluate(*start(Net(), entropy, LABELS, metrics=metrics), 32)
