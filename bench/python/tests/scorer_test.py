@@ -1,14 +1,18 @@
 """Tests that loss, accuracy and metrics are those of the whole test set, or that there is no number."""
 
 import math
+from pathlib import Path
 
 import pytest
 import torch
+from click.testing import CliRunner
 from torch import nn
 from torch.nn import functional as F
 from torch.utils.data import TensorDataset
 
+import skewbench
 from skewbench import Error, TorchTask
+from skewbench.jobs.commands import report
 from skewbench.task_runner import TaskRunner
 
 COUNT, CLASSES = 40, 6  # sequences are as long as there are classes
@@ -197,3 +201,21 @@ def test_metrics_see_the_whole_test_set_however_its_batches_are_padded():
 def test_bad_metrics_are_refused(metrics, message):
     with pytest.raises(Error, match=message):
         evaluate(*start(Net(), entropy, LABELS, metrics=metrics), 32)
+
+
+def test_a_run_reports_the_same_for_any_batches_and_blocks_and_its_metrics_reach_the_tables(tmp_path, capsys):
+    def train(arguments, **options):
+        task = f"{Path(__file__).with_name('scorer_fixture.py')}:{arguments}"
+        return skewbench.train(task, workers=4, eval_workers=3, batch=1, epochs=1, lr=0.1, **options)
+
+    blocks = train("eval_batch=50", ranks=2)
+    whole = train("eval_batch=600,with_metrics=True", ranks=1, out=tmp_path / "whole.h5")
+    assert set(blocks.state) == {"PASSED"} and 0 < blocks.train_loss[1] < 3
+    for column in ("loss", "accuracy", "loss_of_average", "accuracy_of_average"):
+        assert list(blocks[column]) == pytest.approx(list(whole[column]), rel=1e-6)
+    last = whole.iloc[-1]
+    assert last.perplexity_of_average == pytest.approx(math.exp(last.loss_of_average), rel=1e-6)
+    assert (last.metric_precision, last.precision) == (-2, "fp32")
+    assert f"perplexity {last.perplexity:.4g} (average {last.perplexity_of_average:.4g})" in capsys.readouterr().out
+    table = CliRunner().invoke(report.command, [str(tmp_path), "--metric", "perplexity"]).output
+    assert f"{last.perplexity:.4g}" in table and f"{last.perplexity_of_average:.4g}" in table
