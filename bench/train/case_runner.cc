@@ -86,6 +86,8 @@ class TypedCaseRunner : public CaseRunner {
       preflight_ = preflight(settings_, data_.dataset, platform_, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
     exchange::agree(communicator, [&] {
       evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
+      evaluator_->check_sample_counts(/*full=*/false);
+      if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
       REQUIRE(settings_.eval_gossip == 0 || ctx_.task().has_classes(), "--eval-gossip {} records an accuracy; {} has none",
               settings_.eval_gossip, settings_.options.text("model"));
       if (settings_.eval_gossip > 0)

@@ -50,6 +50,38 @@ TEST(CaseRunner, OneOrTwoWorkersOnEveryTopologyAndAlgorithm) {
   }
 }
 
+TEST(CaseRunner, StatisticsOfOneValueAreRefusedAtTheStart) {  // the last maps of this ResNet have one pixel
+  const auto reason = [](Choices choices) {
+    choices.insert(choices.begin(), {{"dataset", "synthetic:8x8x1,2,18,33"},
+                                     {"model", "resnet18"},
+                                     {"norm", "batch"},
+                                     {"workers", "2"},
+                                     {"epochs", "1steps"},
+                                     {"eval-samples", "2"},
+                                     {"eval-full", "0"}});
+    return refusal([&] { verdict_of(choices); });
+  };
+  const std::vector<std::pair<Choices, const char*>> refused = {
+      {{{"batch", "1"}}, "--batch 1: the batch statistics"},
+      {{{"batch", "1"}, {"norm", "batch_renorm"}, {"kernels", "ref"}}, "--batch 1: the batch statistics"},
+      {{{"algorithm", "fedavg:epochs=1"}, {"topology", "complete"}}, "9 samples of worker 0 end in a batch of one"},
+      {{{"algorithm", "data_quantization:select=0.5"}, {"topology", "star"}, {"norm", "evo_norm_first"}}, "batches of one sample"},
+      {{{"norm", "evo_norm_first"}, {"eval-full", "1"}}, "evaluation on 33 test samples"},
+      {{{"norm", "group:64"}, {"dataset", "synthetic:1x1x1,2,18,33"}}, "each of 64 groups"}};
+  for (const auto& [choices, part] : refused) {
+    const std::string sentence = reason(choices);
+    EXPECT_NE(sentence.find(part), std::string::npos) << sentence;
+  }
+  EXPECT_EQ(verdict_of({{"dataset", "synthetic:8x8x1,2,18,4"},
+                        {"model", "resnet20"},
+                        {"norm", "batch"},
+                        {"workers", "2"},
+                        {"batch", "1"},
+                        {"epochs", "1steps"}}),
+            "PASSED")
+      << "its maps have four pixels";
+}
+
 // The only loss of this run is taken before its only update, and is finite.
 TEST(CaseRunner, AModelThatIsNotFiniteDoesNotPass) {
   EXPECT_EQ(verdict_of({{"workers", "16"}, {"epochs", "1"}, {"lr", "1e38"}, {"eval-samples", "16"}}), "DIVERGED");

@@ -160,6 +160,18 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
   return numbers;
 }
 
+template <class T>
+void Evaluator<T>::check_sample_counts(bool full) const {
+  const int64_t all = full ? dataset_.test.count : std::ssize(subset_);
+  std::vector<int64_t> counts = {all % kBlock};
+  for (const int worker : evaluated_) counts.push_back(dataset_.test.workers.empty() ? all : std::ssize(samples_for(worker, all, full)));
+  for (const int64_t count : counts) {
+    const std::string reason = ctx_.task().why_no_evaluation_of(count);
+    REQUIRE(reason.empty(), "in an evaluation on {} test samples, {}; {}", all, reason,
+            full ? "use --eval-full 0 or another --norm" : "change --eval-samples");
+  }
+}
+
 /// Returns the evaluation samples that are assigned to a worker, or all of them if it has none.
 template <class T>
 std::vector<int64_t> Evaluator<T>::samples_for(int worker, int64_t count, bool full) const {

@@ -31,6 +31,9 @@ class Evaluator {
   /// `models` names the state vectors to evaluate. The references must outlive the evaluator.
   Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int64_t samples, int workers, const std::string& models = "x");
 
+  /// Throws if the task cannot evaluate a set of samples that evaluate(full) would give it.
+  void check_sample_counts(bool full) const;
+
   const std::vector<int32_t>& evaluated_workers() const { return evaluated_; }
 
   const Vectors<T>& models() const { return models_; }  ///< whole after evaluate() or average_model()

@@ -70,6 +70,8 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   exchange::agree(communicator, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());
+    REQUIRE(settings.hyper.batch > 1 || task_->why_no_batch_of_one().empty(), "--batch 1: {}; use a larger batch, or group norm",
+            task_->why_no_batch_of_one());
     task_->use_memory(state_.memory());
     task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),

@@ -26,6 +26,9 @@ struct DataQuantization : Algorithm {
   explicit DataQuantization(Context<T>& c) : ctx(c) {
     REQUIRE(share == 1 || ctx.layout().statistics_begin() == ctx.layout().size(),
             "data_quantization:select={} would bias the running statistics; use --norm group or none", share);
+    REQUIRE(share == 1 || ctx.task().why_no_batch_of_one().empty(),
+            "data_quantization:select={} makes batches of one sample, where {}; use --norm group or none", share,
+            ctx.task().why_no_batch_of_one());
     REQUIRE(!has_cache || !ctx.feed().changes_samples(),
             "data_quantization:cache=on needs unmodified samples, so it excludes --augment, feature skew and cropped images");
   }

@@ -32,6 +32,10 @@ class LocalRounds : public Algorithm {
     REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos, "{} sets the length of a round twice, by every and by epochs",
             spelling);
     REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name, epochs_);
+    for (int i = 0; epochs_ > 0 && i < ctx.workers(); ++i)
+      REQUIRE(ctx.feed().shard_size(i) % ctx.hyper().batch != 1 || ctx.task().why_no_batch_of_one().empty(),
+              "{}: the {} samples of worker {} end in a batch of one, where {}; change --batch", spelling, ctx.feed().shard_size(i), i,
+              ctx.task().why_no_batch_of_one());
     double total = 0;
     for (int i = 0; i < ctx.workers(); ++i) total += weights.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
     for (double& weight : weights) weight /= total;

@@ -57,6 +57,16 @@ int64_t Architecture::activation_size() const {
   return size;
 }
 
+const LayerNode* Architecture::batch_norm_of_one_pixel(bool is_evaluation) const {
+  for (const LayerNode& node : nodes_) {
+    const auto* norm = std::get_if<NormLayer>(&node.kind);
+    if (!norm || shape(node.input).pixels() > 1) continue;
+    const bool uses_batch = is_evaluation ? norm->statistics == NormLayer::per_batch : norm->statistics != NormLayer::per_sample;
+    if (uses_batch && !frozen_statistics_) return &node;
+  }
+  return nullptr;
+}
+
 void Architecture::finish() {
   for (LayerNode& node : nodes_)
     if (auto* norm = std::get_if<NormLayer>(&node.kind); norm && norm->has_running_statistics()) {

@@ -166,6 +166,9 @@ class Architecture {
   /// True if that also holds in evaluation.
   bool couples_evaluated_samples() const { return couples_evaluated_samples_; }
 
+  /// Returns the first norm whose batch statistics have one value for each sample, in training or in evaluation. Null if there is none.
+  const LayerNode* batch_norm_of_one_pixel(bool is_evaluation) const;
+
   const Layout& layout() const { return layout_; }
   const std::vector<LayerNode>& nodes() const { return nodes_; }
   const Shape& shape(int activation) const { return shapes_[static_cast<std::size_t>(activation)]; }

@@ -57,6 +57,20 @@ template <class T>
 BasicNetwork<T>::~BasicNetwork() = default;
 
 template <class T>
+std::string BasicNetwork<T>::why_no_batch_of_one() const {
+  const LayerNode* const norm = architecture_.batch_norm_of_one_pixel(/*is_evaluation=*/false);
+  return norm ? fmt::format("the batch statistics of {} would cover one value per channel", norm->name) : "";
+}
+
+template <class T>
+std::string BasicNetwork<T>::why_no_evaluation_of(int64_t samples) const {
+  const LayerNode* const norm = architecture_.batch_norm_of_one_pixel(/*is_evaluation=*/true);
+  if (!norm || samples % kCoupledEvaluation != 1) return "";
+  return fmt::format("batches of {} leave one sample over, for which the batch statistics of {} would cover one value per channel",
+                     kCoupledEvaluation, norm->name);
+}
+
+template <class T>
 void BasicNetwork<T>::allocate(int64_t samples) {
   if (samples <= capacity_) return;
   for (int i = 0; i < architecture_.activations(); ++i)

@@ -71,6 +71,8 @@ class BasicNetwork : public Task<T> {
   const Layout& layout() const override { return architecture_.layout(); }
   double flops_per_sample() const override { return architecture_.flops_per_sample(); }
   bool has_classes() const override { return true; }
+  std::string why_no_batch_of_one() const override;
+  std::string why_no_evaluation_of(int64_t samples) const override;
   bool changes_images() const override { return memory().on_device(); }
   Memory memory() const override { return backend_.memory; }  ///< holds parameters and gradients; samples and losses are on the host
   /// `parameters` is always host memory.

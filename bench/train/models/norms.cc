@@ -38,7 +38,10 @@ struct GroupNorm : Layer<T>, LayerContext {
 };
 
 int append_group_norm(Architecture& net, const std::string& name, int input, const NormOptions& options) {
-  group_norm::check({net.shape(input).pixels(), net.shape(input).c, net.groups()});
+  const Shape shape = net.shape(input);
+  group_norm::check({shape.pixels(), shape.c, net.groups()});
+  REQUIRE(shape.size() > net.groups(), "{} has {} values per sample, so each of {} groups would be normalised to 0; use fewer groups", name,
+          shape.size(), net.groups());
   return net.add_norm(name, input, options, kFactory<GroupNorm>, Statistics::per_sample);
 }
 

@@ -88,6 +88,8 @@ class CopyThroughTask : public Task<float> {
   const Layout& layout() const override { return task_->layout(); }
   double flops_per_sample() const override { return task_->flops_per_sample(); }
   bool has_classes() const override { return task_->has_classes(); }
+  std::string why_no_batch_of_one() const override { return task_->why_no_batch_of_one(); }
+  std::string why_no_evaluation_of(int64_t samples) const override { return task_->why_no_evaluation_of(samples); }
   Memory memory() const override { return memory_; }
   void initial_parameters(uint64_t seed, float* parameters) const override { task_->initial_parameters(seed, parameters); }
 

@@ -23,6 +23,8 @@ class PytorchOrder : public Task<float> {
   const Layout& layout() const override { return network_->layout(); }
   double flops_per_sample() const override { return network_->flops_per_sample(); }
   bool has_classes() const override { return network_->has_classes(); }
+  std::string why_no_batch_of_one() const override { return network_->why_no_batch_of_one(); }
+  std::string why_no_evaluation_of(int64_t samples) const override { return network_->why_no_evaluation_of(samples); }
   bool changes_images() const override { return network_->changes_images(); }
   Memory memory() const override { return network_->memory(); }
   void settle() override { network_->settle(); }

@@ -79,6 +79,11 @@ class Task {
   /// Returns whether the evaluations of two sets of samples add up to that of their union. With metrics they do not.
   virtual bool evaluations_add_up() const { return true; }
 
+  /// Returns why the task cannot train on a batch of one sample. Empty if it can.
+  virtual std::string why_no_batch_of_one() const { return ""; }
+  /// Returns why evaluate() cannot take that many samples. Empty if it can.
+  virtual std::string why_no_evaluation_of(int64_t /*samples*/) const { return ""; }
+
   /// Returns the minimum of the mean test loss, or NaN if it is unknown.
   virtual double lowest_loss() const { return std::numeric_limits<double>::quiet_NaN(); }
 
