@@ -30,7 +30,7 @@ def command() -> None:
 def fetch(name: str, source: Path | None, mirror: str | None, into: Path | None) -> None:
     """Download a dataset and verify its checksums.
 
-    --from also takes the files of torchvision and Keras.
+    --from takes any folder, tar or zip archive with the dataset's files, also those of torchvision and Keras.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # removes the unfinished folder
     dataset = fetching.DATASETS[name]

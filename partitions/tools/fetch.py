@@ -5,10 +5,9 @@ from __future__ import annotations
 import gzip
 import hashlib
 import http.client
-import io
 import os
 import pickle
-import tarfile
+import re
 import tempfile
 import urllib.request
 import zlib
@@ -19,6 +18,7 @@ from pathlib import Path
 import rich.progress
 
 from skewbench import Error
+from skewbench.partitions.tools import wrapping
 
 CIFAR_AUTHORS = "https://www.cs.toronto.edu/~kriz"
 ALGORITHMS = {32: "md5", 40: "sha1", 64: "sha256"}  # by the length of a checksum
@@ -37,9 +37,16 @@ class Dataset:
     label_keys: tuple[str, ...] = ()  # in a pickled batch
 
     def installed_name(self, path: Path) -> str | None:
-        """Returns the one of `files` that a plain, gzipped or pickled file holds, if any."""
-        name = f"{path.name}.bin" if path.name in self.pickled else path.name.removesuffix(".gz")
+        """Returns the one of `files` that a plain, compressed or pickled file holds, if any."""
+        name = _plain_name(path)
+        if name in self.pickled:
+            name += ".bin"
         return name if name in self.files else None
+
+
+def _plain_name(path: Path) -> str:
+    """Some unpackers turn train-images-idx3-ubyte.gz into train-images.idx3-ubyte."""
+    return re.sub(r"\.(gz|bz2|xz|zip)$", "", path.name).replace(".idx", "-idx")
 
 
 # CIFAR: the authors publish the checksums of the archives, MXNet's Gluon those of the binary batches, and torchvision
@@ -108,30 +115,32 @@ def is_installed(dataset: Dataset, target: Path) -> bool:
     if not target.exists() or not any(target.iterdir()):
         return False
     try:
-        for path, content in _folder_files(dataset, target):
+        for path, content in _installed_files(dataset, target):
             if path.name in dataset.pickled:
                 raise Error(f"{path} is the Python version, which --from converts")
-            _verified_content(dataset, path, content)
-    except (Error, OSError) as error:
+            _verified_content(dataset, path, gzip.decompress(content) if path.suffix == ".gz" else content)
+    except (Error, OSError, EOFError, zlib.error) as error:
         raise Error(f"{target} cannot be used ({error}): move it away and try again") from None
     return True
 
 
 def install(dataset: Dataset, target: Path, source: Path | None = None, mirror: str | None = None) -> None:
-    """Creates the folder `target` atomically, from a local archive or folder, or else from a download."""
+    """Creates the folder `target` atomically, from a local archive or folder, or else from a download.
+
+    Only the checksums of the dataset's own files count, whatever they are packed in. Raises Error if one is wrong.
+    """
     target.parent.mkdir(parents=True, exist_ok=True)
     if source is None:
-        url = f"{(mirror or dataset.mirror).rstrip('/')}/{dataset.archive}"
-        files = _archive_files(dataset, url, _download(url))
+        files = _downloaded_files(dataset, f"{(mirror or dataset.mirror).rstrip('/')}/{dataset.archive}")
     elif source.is_dir():
-        files = _folder_files(dataset, source)
+        files = _verified_files(dataset, source, wrapping.files_in_folder(source, dataset.installed_name))
     else:
-        files = _archive_files(dataset, source, source.read_bytes())
+        files = _verified_files(dataset, source, wrapping.files_in(source, source.read_bytes(), dataset.installed_name))
     with tempfile.TemporaryDirectory(prefix=".partial-", dir=target.parent) as private:
         staged = Path(private) / target.name  # gets the user's usual permissions
         staged.mkdir()
-        for path, content in files:
-            (staged / dataset.installed_name(path)).write_bytes(_verified_content(dataset, path, content))
+        for name, content in files.items():
+            (staged / name).write_bytes(content)
         staged.rename(target)
 
 
@@ -152,19 +161,36 @@ def _download(url: str) -> bytes:
     return content
 
 
-def _archive_files(dataset: Dataset, name: Path | str, content: bytes) -> Iterator[tuple[Path, bytes]]:
-    _verify(name, content, *dataset.archive_checksums)
-    stream = io.BytesIO(content)
-    if content.startswith(b"!<arch>"):  # a Debian package ends with the tar file, whose header has 60 bytes
-        stream.seek(content.index(b"data.tar.xz") + 60)
-    with tarfile.open(fileobj=stream, mode="r|*") as archive:
-        for member in archive:
-            if member.isfile() and dataset.installed_name(Path(member.name)):
-                yield Path(member.name), archive.extractfile(member).read()
+def _verified_files(dataset: Dataset, source: Path | str, candidates: wrapping.Files) -> dict[str, bytes]:
+    """Returns {name: content} of all files. A wrong file is passed over if a right one exists, as MNIST's are."""
+    verified, faults = {}, {}
+    for path, content in candidates:
+        name = dataset.installed_name(path)
+        if isinstance(content, Error):
+            faults.setdefault(name, content)
+        elif name not in verified:
+            try:
+                verified[name] = _verified_content(dataset, path, content)
+            except Error as error:
+                faults.setdefault(name, error)
+        if len(verified) == len(dataset.files):
+            return verified
+    missing = next(name for name in dataset.files if name not in verified)
+    absence = Error(f"{source} has no {missing}; --from takes an archive or a folder with all files of the dataset")
+    raise faults.get(missing) or faults.get(None) or absence
 
 
-def _folder_files(dataset: Dataset, folder: Path) -> Iterator[tuple[Path, bytes]]:
-    """Looks in the folder itself, and in the subfolders that archives and torchvision create."""
+def _downloaded_files(dataset: Dataset, url: str) -> dict[str, bytes]:
+    content = _download(url)
+    try:
+        return _verified_files(dataset, url, wrapping.files_in(Path(dataset.archive), content, dataset.installed_name))
+    except Error:
+        _verify(url, content, *dataset.archive_checksums)  # says best that the server sent something else
+        raise
+
+
+def _installed_files(dataset: Dataset, folder: Path) -> Iterator[tuple[Path, bytes]]:
+    """Looks where the programs do: in the folder itself, and in the subfolders of archives and torchvision."""
     candidates = []
     for pattern in ("*", "[cCfF]*/*", "[cC]*/cifar*/*", "raw/*", "[fF]*/raw/*"):
         candidates += sorted(path for path in folder.glob(pattern) if path.is_file())
@@ -172,22 +198,17 @@ def _folder_files(dataset: Dataset, folder: Path) -> Iterator[tuple[Path, bytes]
     for name in dataset.files:
         found = [path for path in candidates if dataset.installed_name(path) == name]
         if not found:
-            raise Error(f"{folder} has no {name}; --from takes an archive or the folder unpacked from it")
+            raise Error(f"{folder} has no {name}")
         yield found[0], found[0].read_bytes()
 
 
 def _verified_content(dataset: Dataset, path: Path, content: bytes) -> bytes:
     """Returns a file in the format that the programs read. Unpickling can run code, so the checksum comes first."""
-    if path.name in dataset.pickled:
-        _verify(path, content, dataset.pickled[path.name])
+    if _plain_name(path) in dataset.pickled:
+        _verify(path, content, dataset.pickled[_plain_name(path)])
         batch = pickle.loads(content, encoding="latin1")
         labels = zip(*(batch[key] for key in dataset.label_keys))
         return b"".join(bytes(label) + image.tobytes() for label, image in zip(labels, batch["data"]))
-    if path.suffix == ".gz":
-        try:
-            content = gzip.decompress(content)
-        except (OSError, EOFError, zlib.error) as error:
-            raise Error(f"{path} is damaged: {error}") from None
     _verify(path, content, dataset.files[dataset.installed_name(path)])
     return content
 

@@ -134,6 +134,46 @@ def test_archives_and_folders_of_both_versions(archive, source):
     assert contents(fetch.user_folder() / "cifar-100") == INSTALLED
 
 
+def packed(kind, folder="cifar-100-binary"):
+    return Path(shutil.make_archive("packed/download", kind, base_dir=folder))
+
+
+@pytest.mark.parametrize("kind", ["tar", "gztar", "bztar", "xztar", "zip"])
+def test_only_the_checksums_of_the_files_inside_count(archive, kind):
+    write_file(Path("cifar-100-binary/.DS_Store"), b"packed again")
+    misnamed = packed(kind).rename("packed/cifar-100-binary.tar.gz")
+    nested = shutil.make_archive("nested", "zip", base_dir="packed")
+    for number, source in enumerate([misnamed, misnamed.parent, nested]):
+        run_fetch(f"--from={source}", f"--into={number}")
+        assert contents(Path(f"{number}/cifar-100")) == INSTALLED
+
+    Path("cut").write_bytes(misnamed.read_bytes()[: misnamed.stat().st_size // 2])
+    Path("cifar-100-binary/test.bin").write_bytes(BINARY[::-1])
+    wrong = packed(kind).rename("wrong")
+    Path("cifar-100-binary/test.bin").unlink()
+    for source, message in (("cut", "is damaged"), (wrong, "test.bin has the SHA1"), (packed(kind), "has no test.bin")):
+        with pytest.raises(Error, match=message):
+            run_fetch(f"--from={source}")
+        assert os.listdir(fetch.user_folder()) == []
+
+
+def test_idx_files_in_any_state_are_found_beside_those_of_mnist(monkeypatch):
+    dataset = fetch.DATASETS["fashion_mnist"]
+    expected = {name: name.encode() for name in dataset.files}
+    checksums = {name: hashlib.sha1(content).hexdigest() for name, content in expected.items()}
+    monkeypatch.setitem(fetch.DATASETS, "fashion_mnist", dataclasses.replace(dataset, files=checksums))
+    plain, misnamed, dotted, twice = expected
+    for name in expected:
+        write_file(Path("all/digits", name), b"MNIST")
+    write_file(Path("all/my/own", plain), expected[plain])
+    write_file(Path("all/my/own", f"{misnamed}.gz"), expected[misnamed])
+    write_file(Path("all/my/own", dotted.replace("-idx", ".idx")), expected[dotted])
+    write_file(Path("all/my/own", f"{twice}.gz"), gzip.compress(gzip.compress(expected[twice])))
+    for number, source in enumerate(["all", packed("zip", "all")]):
+        run_fetch(f"--from={source}", f"--into={number}", name="fashion_mnist")
+        assert contents(Path(f"{number}/fashion-mnist")) == expected
+
+
 @pytest.mark.parametrize("source", ["images.deb", "torchvision"])
 def test_fashion_mnist_comes_from_debians_package_or_from_torchvision(monkeypatch, source):
     dataset = fetch.DATASETS["fashion_mnist"]
