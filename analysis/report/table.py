@@ -21,7 +21,7 @@ from skewbench.analysis.report.result_table import (
     tally,
     worst_state,
 )
-from skewbench.analysis.runs import stored
+from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.results_file import METRIC_PREFIX
 from skewbench.analysis.runs.sweep_cases import SweepResults
 
@@ -262,7 +262,8 @@ def _mark_notes(grid: Grid) -> list[str]:
         notes.append(f"{NO_CASE}: no such case")
     if any(case.outdated for case in grid.cases):
         command = "skewbench sweep run FILE --again all"
-        notes.append(f"{OUTDATED_MARK} OUTDATED: made by other sources; `{command}` repeats them")
+        edits = user_code.edits_text(grid.cases)
+        notes.append(f"{OUTDATED_MARK} OUTDATED: made by other sources{edits}; `{command}` repeats them")
     return notes
 
 

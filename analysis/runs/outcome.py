@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from skewbench.analysis.sweeps.case import full_name, stated_skew
@@ -38,6 +38,7 @@ class Outcome:
     run: Run | None = None
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
+    edited: list[str] = field(default_factory=list)  # the user's files among them
 
     def __post_init__(self):
         self.options = dict(self.options)

@@ -5,6 +5,7 @@ Any defect in a file raises UnreadableResult, so that callers can skip the file,
 
 from __future__ import annotations
 
+import functools
 import multiprocessing
 import re
 from dataclasses import dataclass, field
@@ -13,7 +14,7 @@ from pathlib import Path
 import h5py
 import numpy as np
 
-from skewbench import Error
+from skewbench import Error, user_sources
 from skewbench.analysis.sweeps.case import full_name
 from skewbench.analysis.sweeps.case_state import writer_may_live
 from skewbench.analysis.sweeps.file_names import run_id
@@ -102,6 +103,11 @@ class Run:
     @property
     def oversubscribed(self) -> bool:
         return self.environment.get("oversubscribed") == "yes"
+
+    @functools.cached_property
+    def user_sources(self) -> list[user_sources.Source]:
+        """The user's modules and data files that the run has read."""
+        return user_sources.parse(self.environment.get("user_sources", ""))
 
     @property
     def diverged(self) -> bool:

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from skewbench import Error, paths
-from skewbench.analysis.runs import stored
+from skewbench import Error, paths, user_sources
+from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
 from skewbench.analysis.sweeps import case_state, driver, sweep_file
@@ -51,6 +51,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         everything = stored.outcomes()
         matching = {case.name: everything[case.name] for case in expected if case.name in everything}
     sweep.cases = stored.merge(sweep.cases, matching)
+    sweep.notes += user_code.tell_apart(sweep.cases)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     sweep.next = file.content.get("next", "")
@@ -98,7 +99,8 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
     for same_case in by_case.values():
         if len(same_case) > 1:
             _label_by_file(same_case)
-    return SweepResults("comparison", Path(folder), list(distinct.values()), notes)
+    outcomes = list(distinct.values())
+    return SweepResults("comparison", Path(folder), outcomes, notes + user_code.tell_apart(outcomes))
 
 
 def collect(
@@ -171,7 +173,7 @@ def _best_run_per_case(runs: list[Run], notes: list[str]) -> dict[str, Run]:
 
 def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Outcome:
     if run is not None:
-        return _outcome_of_run(run, case.build_hash, now)
+        return _outcome_of_run(run, case.build_hash, now, case.search_folders)
     state, reason = now.state(now.find(case))
     path = now.folder / f"{case.stem}.h5"
     if path.exists():  # the driver will not overwrite it
@@ -183,9 +185,12 @@ def _outcome_of_case(case: Case, run: Run | None, now: case_state.Folder) -> Out
     return Outcome(case.config, case.text, state, reason=reason)
 
 
-def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder) -> Outcome:
-    """`build_hash` is that of the present sources, or None if it is unknown."""
-    outdated = build_hash is not None and run.environment.get("build") != build_hash
+def _outcome_of_run(
+    run: Run, build_hash: str | None, now: case_state.Folder, search_folders: dict[str, list[str]] | None = None
+) -> Outcome:
+    """`build_hash` is that of the present sources, and `search_folders` those of the case. Either may be unknown."""
+    edited = user_sources.changed(run.user_sources, search_folders)
+    outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
     if run.state == "running":
         state, reason = "RUNNING", f"process {run.pid} on {run.host} since {run.started}"
@@ -197,7 +202,7 @@ def _outcome_of_run(run: Run, build_hash: str | None, now: case_state.Folder) ->
         state, reason = "NOT_VERIFIED", "no evaluation in a complete file"
     elif outdated and state == "PASSED":
         state = "OUTDATED"
-    return Outcome(run.config, run.case, state, run, reason, outdated)
+    return Outcome(run.config, run.case, state, run, reason, outdated, edited)
 
 
 def _build_hashes(runs: list[Run]) -> dict[str, str]:

@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from skewbench import paths
+from skewbench import paths, user_sources
 from skewbench.analysis.sweeps import driver, file_names
 
 LAUNCH = ("ranks", "nodes", "mpi")  # keys of a [[grid]] that are not options of the driver
@@ -69,6 +69,15 @@ class Case:
     @property
     def nodes(self) -> int | None:
         return int(self.config["nodes"]) if "nodes" in self.config else None
+
+    @property
+    def runs_user_code(self) -> bool:
+        return ".py@" in self.text
+
+    @property
+    def search_folders(self) -> dict[str, list[str]]:
+        """Where its run will look for the user's modules."""
+        return user_sources.search_folders(self.options, paths.WORK)
 
     @property
     def train(self) -> Path:

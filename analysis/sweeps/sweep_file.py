@@ -151,7 +151,11 @@ class SweepFile:
                 )
         distinct = {}
         for case in self.cases(choices):
-            distinct.setdefault(case.name, case)
+            first = distinct.setdefault(case.name, case)
+            if first.search_folders != case.search_folders:
+                raise Error(
+                    f"{self.path}: equal files in two folders give {case.text}, but may import others; rename one"
+                )
         cases = list(distinct.values())
         _label(cases)
         _name_files(cases)

@@ -19,6 +19,7 @@
 #include "bench/train/results/result_file.h"
 #include "bench/train/results/saved_model.h"
 #include "bench/train/results/topology_facts.h"
+#include "bench/train/results/user_sources.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/python_task.h"
@@ -80,7 +81,10 @@ class TypedCaseRunner : public CaseRunner {
       : settings_(settings), communicator_(communicator), data_(std::move(data)),
         cores_(harness::count_cores(communicator.handle(), settings.threads)),
         trainer_(settings, data_.dataset, data_.partition, communicator, task_of<T>(data_)),
-        checkpoints_(out, {settings.case_string, build_, [this] { return data_digits(data_); }}, rules, communicator) {
+        checkpoints_(
+            out,
+            {settings.case_string, build_, [this] { return data_digits(data_); }, [this](auto& earlier) { return user_sources(earlier); }},
+            rules, communicator) {
     if (data_.python) require_same_task(settings, communicator, data_.python->initial_checksum(), "initial parameters");
     if (settings_.preflight)
       preflight_ = preflight(settings_, data_.dataset, platform_, out, exchange_, ctx_.exchanged() * static_cast<int64_t>(sizeof(T)));
@@ -100,8 +104,9 @@ class TypedCaseRunner : public CaseRunner {
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
     if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state());
+    const std::string sources = user_sources();
     exchange::agree(communicator, [&] {
-      if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line), past_.rows);
+      if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line, sources), past_.rows);
       if (communicator.rank() == 0 && past_.costs.step == 0) checkpoints_.remove_all();  // damaged or discarded
     });
   }
@@ -233,7 +238,12 @@ class TypedCaseRunner : public CaseRunner {
     return compare_platforms(communicator_, own);
   }
 
-  RunDescription describe(const std::string& command_line) {
+  /// Collective.
+  std::string user_sources(const std::string& earlier = "") {
+    return gather_user_sources(communicator_, {data_.python ? &data_.python->process() : nullptr, trainer_.algorithm().python()}, earlier);
+  }
+
+  RunDescription describe(const std::string& command_line, const std::string& sources) {
     const auto format = [](const auto& value) { return fmt::format("{}", value); };
     RunDescription description;
     description.case_string = settings_.case_string;
@@ -249,6 +259,7 @@ class TypedCaseRunner : public CaseRunner {
     if (settings_.save_model != "none") description.environment.emplace_back("save_model", settings_.save_model);
     if (!past_.history.empty()) description.environment.emplace_back("continued", past_.history);
     if (!warning_.empty()) description.environment.emplace_back("warning", warning_);
+    if (!sources.empty()) description.environment.emplace_back("user_sources", sources);
     if (!settings_.variant.empty()) description.environment.emplace_back("variant", settings_.variant);
     description.topology = topology_texts_;
     const Task<T>& task = ctx_.task();
@@ -370,7 +381,9 @@ class TypedCaseRunner : public CaseRunner {
 
   void finish(const std::string& verdict, const std::string& reason, const std::string& warning = "") {
     const std::vector<EdgeRow> edges = gather_edges();
+    const std::string sources = agreed([&] { return user_sources(); });  // with what was imported during the run
     write([&](ResultFile& file) {
+      if (!sources.empty()) file.set_environment("user_sources", sources);
       file.finish(verdict, reason, edges, warning);
       checkpoints_.remove_all();
     });

@@ -128,7 +128,7 @@ class PythonAlgorithm : public Algorithm {
                        settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
   }
 
-  const PythonProcess* python() const override { return &python_; }
+  PythonProcess* python() override { return &python_; }
 
  private:
   /// Collective. Runs every local worker up to its next `yield`. All ranks throw if one fails, or if the workers do not yield alike.

@@ -248,7 +248,7 @@ class Runner:
         try:
             task.folder.mkdir(parents=True, exist_ok=True)
             if outcome.complete:
-                _archive(outcome.run.path)
+                archive(outcome.run.path)
             if not self.settings.store:
                 task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
             attempt = Attempt(self._command(task, slot), task.file("log"), launch.environment(task.case.on_device))
@@ -331,7 +331,7 @@ def _accuracy(outcome: Outcome) -> str:
     return f"{percent:.1f} %" if math.isfinite(percent) else ""
 
 
-def _archive(result: Path) -> None:
+def archive(result: Path) -> Path:
     """Moves a result file to the first folder older-N beside it that has no such file. Tables ignore these folders."""
     for number in itertools.count(1):
         place = result.parent / f"older-{number}" / result.name
@@ -340,6 +340,7 @@ def _archive(result: Path) -> None:
     place.parent.mkdir(exist_ok=True)
     with contextlib.suppress(FileNotFoundError):  # a concurrent runner has moved it
         result.rename(place)
+    return place
 
 
 def copy_driver() -> Path:

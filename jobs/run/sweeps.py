@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 
 from skewbench import Error
-from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs import stored, sweep_cases, user_code
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.runs.sweep_cases import RUNS
 from skewbench.analysis.sweeps import case_state, sweep_file
@@ -99,11 +99,16 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False) -> None:
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
     say(f"{sweep.name}: {tally([outcome.state for outcome in outcomes])} in {duration(time.monotonic() - began)}")
-    outdated = sum(outcome.outdated for outcome in outcomes)
-    if outdated:
-        say(f"OUTDATED: {outdated} came from other sources; `sweep run --again all` replaces them")
+    _explain_outdated(outcomes)
     for sentence in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(sentence)
+
+
+def _explain_outdated(outcomes: list[Outcome]) -> None:
+    outdated = sum(outcome.outdated for outcome in outcomes)
+    if outdated:
+        edits = user_code.edits_text(outcomes)
+        say(f"OUTDATED: {outdated} came from other sources{edits}; `sweep run --again all` replaces them")
 
 
 def run_missing(runner: Runner, parts: list[Part]) -> None:
@@ -132,17 +137,26 @@ def run_missing(runner: Runner, parts: list[Part]) -> None:
 
 
 def status(sweep: Sweep) -> None:
-    """Prints each running, failed or interrupted case, then the totals. It opens no result file."""
+    """Prints each running, failed or interrupted case, then the totals.
+
+    It opens only the results of the user's own code, to see whether that has changed.
+    """
     snapshot = case_state.Folder(RUNS / sweep.name)
-    states = {}
+    states, outdated = {}, {}
     for case in sweep.cases:
         state, reason = snapshot.state(snapshot.find(case))
         states[case.stem] = state
+        if state == "COMPLETE" and case.runs_user_code:
+            outcome = sweep_cases.find_case(snapshot.folder, case, snapshot)
+            if outcome.outdated:
+                outdated[case.stem] = outcome
         if state in ("RUNNING", "FAILED", "INTERRUPTED"):
             say(f"{state:<11}  {case.label}")
             say(f"  {reason}")
-    summary = f"{sweep.name}: {tally(list(states.values()))}"
+    shown = states | dict.fromkeys(outdated, "OUTDATED")
+    summary = f"{sweep.name}: {tally(list(shown.values()))}"
     seconds_left = snapshot.seconds_left(states)
     if seconds_left is not None and seconds_left > 0:
         summary += f"; about {duration(seconds_left)} left"
     say(summary)
+    _explain_outdated(list(outdated.values()))

@@ -1,4 +1,4 @@
-"""Turns a function or TorchTask of the running interpreter into a file for --task.
+"""Turns a function or TorchTask of the running interpreter into a file for --task or --algorithm.
 
 The file loads a pickle that lies beside it. The driver names a case by the file's content, so the file holds a digest
 of the task. The pickle's own bytes would not do: they contain addresses, line numbers and the names of notebook cells.
@@ -6,19 +6,22 @@ of the task. The pickle's own bytes would not do: they contain addresses, line n
 
 from __future__ import annotations
 
+import abc
 import ctypes
+import enum
+import functools
 import hashlib
 import linecache
 import marshal
+import os
 import pickle
 import re
 import sys
-import sysconfig
 import types
 from collections.abc import Callable
 from pathlib import Path
 
-from skewbench import Error
+from skewbench import Error, user_sources
 
 try:
     import cloudpickle
@@ -30,11 +33,13 @@ except ImportError as error:
 
 from skewbench.torch_task import TorchTask
 
-_FILE = """# Written by skewbench.train for the task with the digest {digest}.
+_FILE = """# Written by skewbench.train for the {role} with the digest {digest}.
 from skewbench import pickled_task
 
-task = pickled_task.load(__file__)
+{role} = pickled_task.load(__file__)
 """
+_EXPECTED = {"task": "a function, a TorchTask or a file name", "algorithm": "a function, a name or a file name"}
+_LARGEST_EXACT = 2**53  # the driver reads numbers as doubles
 _CODE_FIELDS = (
     "code",
     "consts",
@@ -50,33 +55,60 @@ _CODE_FIELDS = (
 _INCIDENTAL = {"__firstlineno__", "__slotnames__", "_cloudpickle_submodules", "_abc_impl"}
 
 
-def write(task: Callable | TorchTask, folder: Path) -> Path:
-    """Writes NAME.py and NAME.pickle into `folder`, and returns the former. Raises Error if pickling fails."""
-    if isinstance(task, torch.nn.Module) or not (isinstance(task, TorchTask) or callable(task)):
-        raise Error(f"task= must be a function, a TorchTask or a file name, but has the type {type(task).__name__}")
-    named = task.model if isinstance(task, TorchTask) else getattr(task, "func", task)  # functools.partial
-    name = re.sub(r"\W", "", getattr(named, "__name__", type(named).__name__), flags=re.ASCII) or "task"
+def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
+    """Writes NAME.py and NAME.pickle into `folder`. Returns the value of the option `role`, "task" or "algorithm".
+
+    Raises:
+        Error: if the value has the wrong type, or if pickling fails.
+    """
+    is_task = role == "task" and isinstance(value, TorchTask)
+    if isinstance(value, torch.nn.Module) or not (is_task or callable(value)):
+        raise Error(f"{role}= must be {_EXPECTED[role]}, but has the type {type(value).__name__}")
+    named = value.model if is_task else getattr(value, "func", value)  # functools.partial
+    name = re.sub(r"\W", "", getattr(named, "__name__", type(named).__name__), flags=re.ASCII) or role
     path = folder / f"{name}.py"
+    arguments = ""
+    if role == "algorithm" and isinstance(value, functools.partial):
+        value, arguments = _split_numbers(value)
     try:
         with open(path.with_suffix(".pickle"), "wb") as file:
             pickle.dump(sys.path, file)
-            _Pickler(file).dump(task)
-        path.write_text(_FILE.format(digest=digest(task)))
+            _Pickler(file).dump(value)
+        path.write_text(_FILE.format(role=role, digest=digest(value)))
     except OSError as error:
-        raise Error(f"cannot write the task to {folder}: {error.strerror}") from None
+        raise Error(f"cannot write the {role} to {folder}: {error.strerror}") from None
     except Exception as error:  # an object's own __reduce__ may raise anything
-        raise Error(f"the task cannot be sent to the ranks ({error}); create that object inside task(data)") from None
-    return path
+        raise Error(f"the {role} cannot be sent to the ranks ({error}); create that object inside it") from None
+    return f"{path}{arguments}"
+
+
+def _split_numbers(algorithm: functools.partial) -> tuple[Callable, str]:
+    """Takes the numbers out of a partial, as ":tau=0.1", so that tables show them."""
+    numbers = {key: value for key, value in algorithm.keywords.items() if _is_plain_number(value)}
+    others = {key: value for key, value in algorithm.keywords.items() if key not in numbers}
+    function = algorithm.func
+    if others or algorithm.args or vars(algorithm):
+        function = functools.partial(function, *algorithm.args, **others)
+        vars(function).update(vars(algorithm))  # such as `logs`
+    pairs = ",".join(f"{key}={value}" for key, value in numbers.items())
+    return function, f":{pairs}" if pairs else ""
+
+
+def _is_plain_number(value: object) -> bool:
+    return isinstance(value, (int, float)) and not isinstance(value, enum.Enum) and abs(value) < _LARGEST_EXACT
 
 
 def load(path: str) -> Callable:
-    """Returns the function task(data) of a file from write(). Imports are resolved as in the process that wrote it."""
-    with open(Path(path).with_suffix(".pickle"), "rb") as file:
+    """Returns the function of a file from write(). Imports are resolved as in the process that wrote it."""
+    pickle_path = Path(path).with_suffix(".pickle")
+    user_sources.RECORDER.ignore(pickle_path)
+    with open(pickle_path, "rb") as file:
         sys.path[:] = pickle.load(file)
-        task = pickle.load(file)
-    if isinstance(task, TorchTask):
-        return lambda data: task
-    return task
+        user_sources.RECORDER.folders = user_sources.interpreter_folders()
+        value = pickle.load(file)
+    if isinstance(value, TorchTask):
+        return lambda data: value
+    return value
 
 
 class _Pickler(cloudpickle.CloudPickler):
@@ -104,9 +136,7 @@ def digest(value: object) -> str:
 def _users_source(module: types.ModuleType | None) -> bytes:
     """Returns the content of a module's file, or b"" for the main script and for libraries."""
     file = getattr(module, "__file__", None) or ""
-    library_folders = (sysconfig.get_path("stdlib"), str(Path(__file__).parent))
-    is_library = re.search("/(site|dist)-packages/", file) or file.startswith(library_folders)
-    if is_library or not Path(file).is_file() or module.__name__ == "__main__":
+    if not Path(file).is_file() or not user_sources.is_users(os.path.abspath(file)) or module.__name__ == "__main__":
         return b""
     return Path(file).read_bytes()
 
@@ -151,4 +181,8 @@ class _Describer(cloudpickle.CloudPickler):
             return reduced
         state = [_essential_items(attributes) for attributes in reduced[2]]
         definition = value.__bases__ if isinstance(value, type) else value.__code__
+        if isinstance(value, enum.EnumMeta):  # its state lacks the members
+            state.append([(name, member.value) for name, member in value.__members__.items()])
+        if isinstance(value, type) and type(value) not in (type, abc.ABCMeta):
+            state.append(type(value))
         return tuple, (value.__name__, definition), state

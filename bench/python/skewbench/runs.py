@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ctypes
+import functools
 import glob
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -16,64 +18,167 @@ from typing import TYPE_CHECKING
 
 import pandas
 
-from skewbench import Error
+from skewbench import Error, run_grid
 from skewbench.analysis.report import evaluations
-from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.runs import results_file, sweep_cases, user_code
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import case_state
+from skewbench.jobs.run import runner
 from skewbench.paths import IN_CLONE, ROOT
+from skewbench.run_grid import Request
 
 if TYPE_CHECKING:
     from skewbench.torch_task import TorchTask
 
 _PR_SET_PDEATHSIG = 1
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
+_EVALUATION_LINE = re.compile(r"epoch \S+  loss ")  # the driver prints it after it has written the row
+_PANDAS_VERSION = tuple(int(part) for part in pandas.__version__.split(".")[:2])
+_EXACT_NUMBERS = {"float_precision": "round_trip"} if _PANDAS_VERSION < (3, 1) else {}  # the default since then
 _FIRST_COLUMNS = ["epoch", "step", "accuracy", "loss", "train_loss"]  # pandas shows only the outer columns
 
 
 def train(
-    task: Callable | TorchTask | str | os.PathLike | None = None,
+    task: Callable | TorchTask | str | os.PathLike | list | None = None,
     *,
+    cases: Iterable[dict] | None = None,
     out: str | os.PathLike | None = None,
+    callback: Callable[[dict], object] | None = None,
+    again: bool = False,
     progress: bool = True,
     **options: object,
 ) -> pandas.DataFrame:
-    """Trains one case under MPI, in new processes of this interpreter. The caller's model is not changed.
+    """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
+
+    A case that has a result in `out` is not trained again, unless a file that it has read has changed since.
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
             None trains the built-in network that the option `model` names.
-        out: the result file NAME.h5, or a folder. A result is never overwritten. By default no file is kept.
-        progress: whether to print the run's log.
+        cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
+        out: a folder, or NAME.h5 for a single case. The default is a folder that lasts as long as this interpreter.
+            No result is overwritten: one that is trained again first moves to the subfolder older-N.
+        callback: receives each evaluation as it happens, as a dict with the columns of read(). The rows of a stored
+            result come at once. An exception in it ends the run, and is passed on.
+        again: whether to train even the cases that have a result.
+        progress: whether to print the runs' logs.
         **options: those of `skewbench train --help-all`, with underscores: workers=16, eval_every="50steps",
-            ranks=2. True gives a flag, and None selects the default.
+            ranks=2. True gives a flag, and None selects the default. `algorithm` may be a function algorithm(w), or a
+            functools.partial of one. Lists of values, also of tasks, make a grid of all their combinations.
 
     Returns:
-        One row per evaluation, with the columns of read(). A run that diverges has the `state` "DIVERGED".
+        One row per case and evaluation, with the columns of read(). A run that diverges has the `state` "DIVERGED".
 
     Raises:
-        Error: if the run is rejected or fails. A traceback of the task's code is printed first.
+        Error: before any training if the options of a case are rejected, or when a run fails. A traceback of the
+            user's code is printed first. Finished cases keep their results.
         KeyboardInterrupt: after all processes of the run have ended.
     """
     if _is_inside_a_task():
         raise Error(
             "a file that the task loads calls skewbench.train; put that call under `if __name__ == '__main__':`"
         )
+    if callback is not None and not callable(callback):
+        raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
     folder, file = _split_destination(out)
+    outcomes = []
     with _scratch_folder(folder) as scratch:
-        if task is not None and not isinstance(task, (str, os.PathLike)):
-            from skewbench import pickled_task  # imports PyTorch
+        requests = run_grid.expand({"task": task, **options}, cases, Path(scratch))
+        if file and len(requests) > 1:
+            raise Error(f"out={file} holds one case, but there are {len(requests)}; name a folder")
+        for number, request in enumerate(requests, start=1):
+            if progress and len(requests) > 1:
+                print(f"[{number}/{len(requests)}] {request.label}", flush=True)
+            if file:
+                request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
+            outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
+    for note in user_code.tell_apart(outcomes):
+        warnings.warn(note, stacklevel=2)
+    return _frame(outcomes)
 
-            task = pickled_task.write(task, Path(scratch))
-        folder = folder or Path(scratch)
-        earlier_results = set(folder.glob("*.h5"))
-        arguments = _arguments({**options, "task": task, "out": file or f"{folder}/"})
-        exit_code, log = _run(arguments, progress)
-        _report_messages(exit_code, [line.replace(f"{scratch}/", "") for line in log], progress)
-        rows = read(file or set(folder.glob("*.h5")) - earlier_results)
-    rows = rows[rows["case"].isin(log)].reset_index(drop=True)  # other runs may have finished in the folder meanwhile
-    if out is None:
-        return rows.drop(columns="file")
-    return rows
+
+def _obtain(request: Request, scratch: Path, callback: Callable | None, again: bool, progress: bool) -> Outcome:
+    """Returns the outcome of a case, which is trained unless its stored result will do. It lies beside `scratch`."""
+    folder = scratch.parent
+    outcome = sweep_cases.find_case(folder, request)
+    file = folder / f"{request.stem}.h5"
+    listener = _Listener(file, callback)
+    if outcome.state == "UNREADABLE" or (file.exists() and not outcome.complete):
+        raise Error(
+            f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
+        )
+    if outcome.complete:
+        reason = "again=True" if again else _why_insufficient(outcome, request)
+        if not reason:
+            if progress:
+                print(f"not trained again: {file} has the result", flush=True)
+            listener.deliver(outcome)
+            return outcome
+        place = runner.archive(file)
+        if progress:
+            print(f"training again ({reason}); the earlier result is now {place}", flush=True)
+
+    exit_code, log = _run(_arguments(request.options | {"out": file}), progress, listener.poll)
+    _report_messages(exit_code, [run_grid.shorten(line, scratch) for line in log], progress)
+    outcome = sweep_cases.find_case(folder, request)
+    if not outcome.complete:
+        raise Error(f"the run has left no result of {request.name}: {outcome.reason}")
+    if outcome.edited:
+        warnings.warn(f"{file} is OUTDATED already{user_code.edits_text([outcome])}", stacklevel=3)
+    listener.deliver(outcome)
+    return outcome
+
+
+def _why_insufficient(outcome: Outcome, request: Request) -> str:
+    """Says why a stored result is not what the request would give now. Empty if it is."""
+    if outcome.edited:
+        return f"{outcome.edited[0]} has changed"
+    if outcome.outdated:
+        return "skewbench has changed"
+    if outcome.run.lacks_model(request.options.get("save-model")):
+        return "the model was not saved"
+    environment = {"threads": "1", **outcome.run.environment}
+    for name in ("ranks", "threads", "variant"):  # no part of the case, but of its times
+        if name in request.options and str(request.options[name]) != environment.get(name):
+            return f"it was not run with {name}={request.options[name]}"
+    data = re.search(r" --data[= ](.*?)( --|$)", environment.get("argv", ""))
+    if (data[1] if data else "") != str(request.options.get("data", "")):
+        return "data= names another folder"
+    if "trace" in request.options and not os.path.exists(request.options["trace"]):
+        return "there is no trace"
+    return ""
+
+
+class _Listener:
+    """Passes each evaluation of the run that writes `file` to a callback, once."""
+
+    def __init__(self, file: Path, callback: Callable[[dict], object] | None) -> None:
+        self._text_file = file.with_suffix(".running.txt")
+        self._callback = callback
+        self._delivered = 0
+        self._size = 0
+
+    def poll(self) -> None:
+        """Looks for further rows. Call it only after the run has begun: a dead run's file may lie there before."""
+        if self._callback is None:
+            return
+        try:
+            size = self._text_file.stat().st_size
+            if size == self._size:
+                return
+            run = results_file.read_run(self._text_file)
+        except (FileNotFoundError, results_file.UnreadableResult):  # the run has just finished
+            return
+        self._size = size
+        self.deliver(Outcome(run.config, run.case, "RUNNING", run))
+
+    def deliver(self, outcome: Outcome) -> None:
+        """Passes on the rows that the callback has not seen."""
+        if self._callback is None or outcome.run.evaluations <= self._delivered:
+            return
+        for row in _frame([outcome]).iloc[self._delivered :].to_dict("records"):
+            self._delivered += 1
+            self._callback(row)
 
 
 def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataFrame:
@@ -90,7 +195,9 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
         accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
         payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
-        file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option.
+        file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
+            "OUTDATED" if a module or data file of yours that the run has read is different now.
+        sources: only if runs have read different versions of such a file. It tells them apart.
 
     Raises:
         Error: if a path matches nothing, or if no file can be read.
@@ -105,12 +212,15 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         raise Error(f"there is no result in {', '.join(files)}")
     for note in results.notes:
         warnings.warn(note, stacklevel=2)
+    return _frame(results.cases)
 
-    for outcome in results.cases:
+
+def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
+    for outcome in outcomes:
         outcome.options["file"] = outcome.run.path
     with tempfile.NamedTemporaryFile() as table:  # through text, so that pandas finds the type of each option
-        evaluations.write_csv(results.cases, table.name)
-        rows = pandas.read_csv(table.name, float_precision="round_trip", low_memory=False, encoding_errors="replace")
+        evaluations.write_csv(outcomes, table.name)
+        rows = pandas.read_csv(table.name, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
     rows = rows[[*_FIRST_COLUMNS, *rows.columns.drop(_FIRST_COLUMNS)]]
     return rows.rename(columns=lambda name: name.replace("-", "_"))
 
@@ -130,39 +240,37 @@ def _is_inside_a_task() -> bool:
     return main_module is not None and main_module.name == "skewbench.serve"
 
 
-def _split_destination(out: str | os.PathLike | None) -> tuple[Path | None, Path | None]:
+def _split_destination(out: str | os.PathLike | None) -> tuple[Path, Path | None]:
     """Returns the folder and the file that `out` names."""
     if out is None:
-        return None, None
+        return Path(_session_folder().name), None
     path = Path(out).expanduser()
     if path.suffix == ".h5":
         return path.parent, path
     return path, None
 
 
-def _scratch_folder(parent: Path | None) -> tempfile.TemporaryDirectory:
+@functools.cache
+def _session_folder() -> tempfile.TemporaryDirectory:
+    """Holds the results of calls without `out`, until the interpreter ends."""
+    return tempfile.TemporaryDirectory(prefix="skewbench-results-")
+
+
+def _scratch_folder(parent: Path) -> tempfile.TemporaryDirectory:
     """Makes a folder for the pickled task. It lies beside the result, where ranks on other hosts can read it."""
     try:
-        if parent:
-            parent.mkdir(parents=True, exist_ok=True)
+        parent.mkdir(parents=True, exist_ok=True)
         return tempfile.TemporaryDirectory(prefix=".skewbench-", dir=parent)
     except OSError as error:
-        raise Error(f"cannot write to {parent or 'a temporary folder'}: {error.strerror}") from None
+        raise Error(f"cannot write to {parent}: {error.strerror}") from None
 
 
 def _arguments(options: dict) -> list[str]:
-    """Converts {"eval_every": 2, "trajectory": True, "lr": None} to ["--eval-every=2", "--trajectory"]."""
-    arguments = []
-    for name, value in options.items():
-        option = "--" + name.replace("_", "-")
-        if value is True:
-            arguments.append(option)
-        elif value is not None and value is not False:
-            arguments.append(f"{option}={value}")
-    return arguments
+    """Converts {"eval-every": 2, "trajectory": True} to ["--eval-every=2", "--trajectory"]."""
+    return [f"--{name}" if value is True else f"--{name}={value}" for name, value in options.items()]
 
 
-def _run(arguments: list[str], progress: bool) -> tuple[int, list[str]]:
+def _run(arguments: list[str], progress: bool, on_evaluation: Callable[[], None]) -> tuple[int, list[str]]:
     """Runs `skewbench train`, which takes over the signals of its process. Returns its exit code and log."""
     environment = {**os.environ, "SKEWBENCH_PYTHON": sys.executable}
     if IN_CLONE:
@@ -186,6 +294,8 @@ def _run(arguments: list[str], progress: bool) -> tuple[int, list[str]]:
                 log.append(line.rstrip("\n"))
                 if progress and not line.startswith(_MESSAGE_PREFIXES):
                     print(line, end="", flush=True)  # a notebook does not show what a child writes
+                if _EVALUATION_LINE.search(line):
+                    on_evaluation()
         except BaseException:
             process.terminate()
             process.communicate()
@@ -198,10 +308,10 @@ def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
     messages = [line.partition(": ")[2] for line in log if line.startswith(_MESSAGE_PREFIXES)]
     if exit_code == 0:
         for message in messages:
-            warnings.warn(message, stacklevel=3)
+            warnings.warn(message, stacklevel=4)
         return
     if exit_code == case_state.CHECKPOINT:
-        raise Error("the run was asked to stop; with out=, the same call resumes it from its checkpoint")
+        raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
     if not was_printed:  # it may hold a traceback
         sys.stderr.writelines(f"{line}\n" for line in log if not line.startswith((*_MESSAGE_PREFIXES, "epoch ")))
     raise Error(messages[0] if messages else f"the run ended with exit code {exit_code}")

@@ -67,7 +67,7 @@ def _path_of(result: object) -> str:
         if not hasattr(result, "iloc"):
             raise Error(f"a result is a file name or rows of skewbench.train, not a {type(result).__name__}")
         if "file" not in result:
-            raise Error("these rows name no result file; pass out= and save_model='average' to skewbench.train")
+            raise Error("these rows name no result file, because they lack the column `file`")
         files = {result["file"]} if result.ndim == 1 else set(result["file"])
         if len(files) != 1:
             raise Error(f"these rows belong to {len(files)} runs; select one, as in rows[rows.case == ...]")

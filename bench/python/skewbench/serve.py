@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from skewbench import Error
+from skewbench import Error, user_sources
 from skewbench.rank import Connection, tensor_at
 from skewbench.user_file import load_function, parse_arguments
 
@@ -232,13 +232,17 @@ def main(kind: str, file: str, *more: str) -> None:
     faulthandler.enable(SOCKET, all_threads=False)
     threading.Thread(target=exit_with_rank, daemon=True).start()
     keep_freed_memory()
+    user_sources.RECORDER.start(kind, file)
     sys.stdout.reconfigure(line_buffering=True)
     rank = Connection(SOCKET)
     server = {"task": TaskServer, "algorithm": AlgorithmServer}[kind](rank, file, *more)
     while True:
         request = rank.receive()
         try:
-            reply = "done", *server.answer(*request)
+            if request[0] == "sources":
+                reply = "done", *user_sources.RECORDER.words(user_sources.parse(" ".join(request[1:])))
+            else:
+                reply = "done", *server.answer(*request)
         except BaseException as error:  # includes a sys.exit() in the user's code
             reply = "error", describe(error, file)
         rank.send(*reply)

@@ -68,6 +68,26 @@ def test_code_values_and_weights_change_the_digest(old, edited):
     assert pickled_task.digest(task_of(CELL)) != pickled_task.digest(task_of(CELL.replace(old, edited)))
 
 
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import enum\nclass Size(enum.Enum):\n    WIDE = 1\ndef task(data): return Size.WIDE.value",
+        "class Meta(type):\n    size = 1\nclass Net(metaclass=Meta): pass\ndef task(data): return Net.size",
+        "class Net:\n    @property\n    def size(self): return 1\ndef task(data): return Net().size",
+        "class Base:\n    size = staticmethod(lambda: 1)\nclass Net(Base): pass\ndef task(data): return Net.size()",
+        "import typing\nclass Sizes(typing.NamedTuple):\n    wide: int = 1\ndef task(data): return Sizes().wide",
+        "import numpy\nx = numpy.arange(9)[1]\ndef inner(): return x\ndef task(data): return [inner() for _ in data]",
+        "import pandas\ntable = pandas.DataFrame({'a': [1], 'b': 'x'})\ndef task(data): return table",
+        "def task(data, *, size=1): return size",
+        "def make(size): return lambda data: size\ntask = make(1)",
+    ],
+)
+def test_the_digest_follows_every_kind_of_reference(source):
+    digest = pickled_task.digest(task_of(source))
+    assert digest == pickled_task.digest(task_of(source, "another cell"))
+    assert digest != pickled_task.digest(task_of(source.replace("1", "2")))
+
+
 def test_the_file_of_an_imported_function_changes_the_digest(folder, monkeypatch):
     module = types.ModuleType("imported")
     monkeypatch.setitem(sys.modules, "imported", module)
@@ -142,6 +162,7 @@ def test_runs_share_a_folder_and_are_read_back(folder):
         assert set(zip(rows.lr, rows.eval_every, rows.state)) == {(rate, 10, state)}
     with pytest.raises(skewbench.Error, match="not be overwritten"):
         skewbench.train(out=rows.file[0], **QUADRATICS)
+    assert skewbench.read(rows.file[0]).equals(rows)
 
     write_file(folder / "torn.h5", "torn")
     with pytest.warns(UserWarning, match="torn.h5"):
@@ -149,6 +170,44 @@ def test_runs_share_a_folder_and_are_read_back(folder):
     for name, message in (("torn.h5", "not an HDF5 file"), ("*.absent", "no file")):
         with pytest.raises(skewbench.Error, match=message):
             skewbench.read(folder / name)
+
+
+def test_a_grid_is_trained_once_and_checked_before(folder):
+    pairs = [dict(algorithm="d_psgd", topology="ring"), dict(algorithm="relaysgd", topology="chain")]
+    options = QUADRATICS | dict(workers=4, epochs=2, out=folder)
+    with pytest.raises(skewbench.Error, match="1 of 2 combinations.*algorithm=absent"):
+        skewbench.train(algorithm=["d_psgd", "absent"], **options)
+    with pytest.raises(skewbench.Error, match="ranks=1 and ranks=2 have the same case"):
+        skewbench.train(**options | dict(ranks=[1, 2]))
+    assert list(folder.iterdir()) == []
+
+    first = skewbench.train(**options)
+    seen = []
+    rows = skewbench.train(cases=pairs, lr=[0.05, 0.01, 0.010], callback=seen.append, **options)
+    last = rows.query("step == 2")
+    assert list(zip(last.algorithm, last.topology, last.lr)) == [
+        (pair["algorithm"], pair["topology"], rate) for pair in pairs for rate in (0.05, 0.01)
+    ]
+    assert rows.seconds_total[:3].equals(first.seconds_total)
+    assert [(row["case"], row["loss"]) for row in seen] == list(zip(rows.case, rows.loss))
+    assert seen[0].keys() == set(first.columns)
+
+
+def test_without_out_results_last_as_long_as_the_interpreter():
+    rows = skewbench.train(epochs=7, **QUADRATICS)
+    assert skewbench.train(epochs=7, **QUADRATICS).equals(rows)
+    assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
+
+
+def test_a_callback_hears_a_run_under_way_and_may_end_it(folder, monkeypatch):
+    def callback(row):
+        assert (row["step"], row["state"]) == (0, "RUNNING")
+        raise KeyError("enough")
+
+    monkeypatch.chdir(folder)
+    with pytest.raises(KeyError, match="enough"):
+        skewbench.train(epochs=10**6, eval_every=10**6, callback=callback, **QUADRATICS)
+    assert processes_in(folder) == [os.getpid()]
 
 
 def processes_in(folder):

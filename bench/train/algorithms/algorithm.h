@@ -27,7 +27,7 @@ class Algorithm {
   /// Collective. Returns what the result of a finished run should warn of, or "".
   virtual std::string closing_warning() { return ""; }
   /// The process that runs the algorithm, if it is written in Python.
-  virtual const PythonProcess* python() const { return nullptr; }
+  virtual PythonProcess* python() { return nullptr; }
 };
 
 // Topology requirements for AlgorithmEntry::runs_on. Each throws if the topology does not meet it.

@@ -13,6 +13,7 @@
 
 #include "bench/train/results/result_formats.h"
 #include "bench/train/results/result_lock.h"
+#include "bench/train/results/user_sources.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
@@ -265,9 +266,13 @@ Past Checkpoints::read(const StateTable& state) {
   transfer_marker(stream, kFormat);
   for (std::string* text : {&case_string, &program, &saved_data}) stream.transfer(*text);
   REQUIRE(case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path, case_string, identity_.case_string);
-  const std::string changed =
+  const std::string saved_sources = saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));  // they follow the hash
+  saved_data.resize(saved_data.size() - saved_sources.size());
+  const std::string edited = first_changed_source(saved_sources, identity_.sources(saved_sources));
+  std::string changed =
       program != identity_.program ? saved_data != data ? "the program and the data have" : "the program has" : "the data have";
-  const bool is_same = program == identity_.program && saved_data == data;
+  if (!edited.empty() && program == identity_.program) changed = edited + " has";
+  const bool is_same = program == identity_.program && saved_data == data && edited.empty();
   REQUIRE(is_same || rules_.if_changed != IfChanged::refuse,
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to discard it", changed,
           path);
@@ -300,7 +305,8 @@ std::string Checkpoints::write(const StateTable& state, Past past) {
   std::string error = is_root && !file ? std::strerror(errno) : "";
 
   Stream stream(communicator_, Stream::Direction::write, file.get());
-  std::string texts[] = {identity_.case_string, identity_.program, is_root ? hash_of_data() : ""};
+  const std::string sources = identity_.sources("");
+  std::string texts[] = {identity_.case_string, identity_.program, is_root ? hash_of_data() + sources : ""};
   transfer_marker(stream, kFormat);
   for (std::string& text : texts) stream.transfer(text);
   stream.transfer(past.history);

@@ -40,6 +40,8 @@ class Checkpoints {
   struct Identity {
     std::string case_string, program;
     std::function<std::string()> data;  ///< returns a hash; called once, on rank 0, at the first read or write
+    /// Collective. Returns gather_user_sources() for the text of an earlier attempt.
+    std::function<std::string(const std::string& earlier)> sources = [](const std::string&) { return std::string(); };
   };
   Checkpoints(const std::string& out, Identity identity, const CheckpointRules& rules, const exchange::Communicator& communicator);
 

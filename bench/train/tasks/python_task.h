@@ -23,7 +23,7 @@ class PythonTask : public Task<float> {
   /// for options that do not apply to it.
   partitions::Dataset take_dataset();
 
-  const PythonProcess& process() const { return python_; }
+  PythonProcess& process() { return python_; }
   const std::string& digits() const { return digits_; }            ///< checksums of the layout and of what Python holds outside the vector
   uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
 

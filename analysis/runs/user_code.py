@@ -1,0 +1,73 @@
+"""Keeps runs apart that have read different versions of the user's modules or data files."""
+
+from __future__ import annotations
+
+import collections
+import os
+import zlib
+
+from skewbench import user_sources
+from skewbench.analysis.runs.outcome import Outcome
+
+OPTION = "sources"
+LONGEST_LIST = 3  # of the files that a sentence names
+
+
+def edits_text(outcomes: list[Outcome]) -> str:
+    """Returns " (changed: FILE, ...)" for the user's files that make runs outdated, or "" if there is none."""
+    edited = sorted({path for outcome in outcomes for path in outcome.edited})
+    return f" (changed: {_names_text(edited)})" if edited else ""
+
+
+def _names_text(files: list[str]) -> str:
+    text = ", ".join(files[:LONGEST_LIST])
+    if len(files) > LONGEST_LIST:
+        text += f" and {len(files) - LONGEST_LIST} more"
+    return text
+
+
+def tell_apart(outcomes: list[Outcome]) -> list[str]:
+    """Sets the option "sources" if runs of one model differ in a file, so that no row averages them. Returns a note."""
+    by_model = collections.defaultdict(list)
+    for outcome in outcomes:
+        by_model[outcome.options.get("model")].append(outcome)
+    names = set()
+    for same_model in by_model.values():
+        disputed = _disputed([source for outcome in same_model for source in _sources(outcome)])
+        names.update(os.path.basename(source.path) for source in disputed)
+        if disputed:
+            _label(same_model, disputed)
+    if not names:
+        return []
+    for outcome in outcomes:
+        outcome.options.setdefault(OPTION, "")
+    return [f"the runs read different versions of {_names_text(sorted(names))}; the column '{OPTION}' tells them apart"]
+
+
+def _sources(outcome: Outcome) -> list[user_sources.Source]:
+    return outcome.run.user_sources if outcome.run else []
+
+
+def _disputed(sources: list[user_sources.Source]) -> set[user_sources.Source]:
+    """Returns the sources whose name or path also occurs with another checksum."""
+    checksums = collections.defaultdict(set)
+    for source in sources:
+        checksums[source.role, source.name].add(source.checksum)
+        checksums[source.path].add(source.checksum)
+    return {one for one in sources if len(checksums[one.role, one.name] | checksums[one.path]) > 1}
+
+
+def _label(outcomes: list[Outcome], disputed: set[user_sources.Source]) -> None:
+    present = {}  # by algorithm, for the cases that have yet to run
+    for outcome in outcomes:
+        own = disputed.intersection(_sources(outcome))
+        versions = sorted({f"{os.path.basename(source.path)}@{source.checksum}" for source in own})
+        label = "+".join(versions)
+        if len(versions) > 1:
+            label = f"{len(versions)} files@{zlib.crc32(os.fsencode(label)):08x}"
+        outcome.options[OPTION] = label
+        if outcome.run and not outcome.outdated:
+            present[outcome.options.get("algorithm")] = label
+    for outcome in outcomes:
+        if not outcome.run:
+            outcome.options[OPTION] = present.get(outcome.options.get("algorithm"), "")

@@ -1,0 +1,138 @@
+"""Tests that a result knows the user's modules and data files, and what follows when they are edited."""
+
+import functools
+import os
+import re
+import shutil
+import sys
+
+import pytest
+
+import skewbench
+from skewbench import user_sources
+from skewbench.analysis.report.result_table import Grid
+from skewbench.analysis.runs import results_file, sweep_cases
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.tests.fixture import capture, write_file
+from skewbench.jobs.run import sweeps
+
+TASK = """
+import os, signal, skewbench, torch
+from parts import net
+class Net(torch.nn.Linear):
+    def forward(self, x):
+        net.calls += self.training
+        if net.calls == 5 and os.environ.get("STOP"):
+            os.kill(os.getppid(), signal.SIGUSR1)
+        if net.calls >= 4:
+            import late
+        return super().forward(x)
+def task(data):
+    samples = [(x, x[:1]) for x in torch.randn(64, net.WIDTH)]
+    return skewbench.TorchTask(Net(net.WIDTH, 1), torch.nn.functional.mse_loss, samples, samples)
+"""
+OPTIONS = dict(workers=2, ranks=1, batch=4, progress=False)
+READER = """
+import importlib.util, json, os, pathlib, sys, tempfile
+from skewbench import user_sources
+user_sources.RECORDER.start("task", "project/mine.py")
+pathlib.Path("project/mine.py").read_text()
+sys.path += ["project", "common"]
+import csv, package.deep.net, installed, shared
+spec = importlib.util.spec_from_file_location("plugin", "project/plugin.py")
+spec.loader.exec_module(importlib.util.module_from_spec(spec))
+for name in os.listdir("project/data"):
+    open(f"project/data/{name}").close()
+pathlib.Path("log.txt").write_text("output")
+pathlib.Path("log.txt").read_text()
+print(package.deep.net.WIDTH, *user_sources.RECORDER.words())
+"""
+
+
+def test_what_is_recorded_and_where_it_is_found_again(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", "library/site-packages:library", prepend=os.pathsep)
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+    names = ["package/__init__.py", "package/deep/net.py", "plugin.py", "data/a b:c.csv"]
+    for name in [*names, "mine.py", "unused.py", "../library/shared.py", "../library/site-packages/installed.py"]:
+        write_file(tmp_path / "project" / name, "WIDTH = 1")
+    net = tmp_path / "project/package/deep/net.py"
+    assert capture([sys.executable, "-m", "compileall", "-q", net])[0] == 0
+    before = net.stat()
+    net.write_text("WIDTH = 2")
+    os.utime(net, ns=(before.st_atime_ns, before.st_mtime_ns))  # Python would trust its bytecode
+
+    width, _, words = capture([sys.executable, "-c", READER])[1].partition(" ")
+    sources = user_sources.parse(words)
+    assert width == "2"
+    assert {source.name for source in sources} == {*names, "data", "shared.py"}
+    assert user_sources.changed(sources, user_sources.search_folders({"task": "project/mine.py"})) == []
+
+    shutil.copytree("project", "copy")
+    in_copy = user_sources.search_folders({"task": "copy/mine.py:width=3"})
+    added = write_file(tmp_path / "copy/data/more.csv", "")
+    edited = write_file(tmp_path / "copy/plugin.py", "")
+    assert user_sources.changed(sources, in_copy) == [str(edited), str(added.parent)]
+    shutil.rmtree("project")
+    assert user_sources.changed(sources) == []  # as on another machine
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_file(tmp_path / "mine.py", TASK)
+    write_file(tmp_path / "parts/net.py", "WIDTH, calls = 3, 0")
+    write_file(tmp_path / "late.py", "")
+    return tmp_path
+
+
+def test_an_edit_outdates_results_and_keeps_them_apart(project, monkeypatch, capsys):
+    monkeypatch.setattr(sweeps, "RUNS", project)
+    sweep = 'name = "runs"\nreason = "a test"\n[[grid]]\ntask = "mine.py"\nworkers = 2\nbatch = 4\nseed = [1, 2]'
+    sweep = sweep_file.load(write_file(project / "sweep.toml", sweep)).sweep()
+    first = skewbench.train("mine.py", out="runs", **OPTIONS)
+    assert {source.name for source in results_file.read_run(first.file[0]).user_sources} == {"parts/net.py", "late.py"}
+    assert skewbench.train("mine.py", out="runs", **OPTIONS).equals(first)
+
+    write_file(project / "parts/net.py", "WIDTH, calls = 5, 0")
+    skewbench.train("mine.py", seed=2, out="runs", **OPTIONS)
+    sweeps.status(sweep)
+    assert "1 COMPLETE, 1 OUTDATED" in capsys.readouterr().out
+    assert len(Grid(sweep_cases.load_runs(["runs"], "").cases).rows) == 2
+    with pytest.warns(UserWarning, match="different versions of net.py"):
+        rows = skewbench.read("runs")
+    assert set(zip(rows.seed, rows.state)) == {(1, "OUTDATED"), (2, "PASSED")}
+    assert rows.sources.nunique() == 2
+
+    rows = skewbench.train("mine.py", seed=[1, 2], out="runs", **OPTIONS)
+    assert set(rows.state) == {"PASSED"} and rows.loss[0] != first.loss[0]
+    assert skewbench.read("runs/older-1").loss.equals(first.loss)
+
+
+def test_a_checkpoint_knows_a_module_that_is_imported_later(project, monkeypatch):
+    options = OPTIONS | dict(out="a.h5", epochs=20, eval_every=20)
+    with monkeypatch.context() as patch, pytest.raises(skewbench.Error, match="asked to stop"):
+        patch.setenv("STOP", "yes")
+        skewbench.train("mine.py", **options)
+    write_file(project / "late.py", "# edited")
+    with pytest.raises(skewbench.Error, match="late.py has changed since.*checkpoint"):
+        skewbench.train("mine.py", **options)
+    write_file(project / "late.py", "")
+    assert "continued" in results_file.read_run(skewbench.train("mine.py", **options).file[0]).environment
+
+
+def test_an_algorithm_of_the_interpreter_is_named_and_knows_its_imports(project, monkeypatch):
+    def shrink(w, by, name):
+        import late
+
+        inbox = yield w.x
+        w.x = late.SCALE * by * sum(weight * other for weight, other in inbox)
+
+    monkeypatch.syspath_prepend(project)
+    write_file(project / "late.py", "SCALE = 1")
+    options = dict(dataset="quadratics", workers=2, ranks=1, out="runs", progress=False)
+    rows = skewbench.train(algorithm=["d_psgd", functools.partial(shrink, by=0.5, name="a/b")], **options)
+    assert re.fullmatch(r"shrink\.py@\w+:by=0\.5", rows.algorithm.iloc[-1])
+    assert set(rows.state) == {"PASSED"}
+    write_file(project / "late.py", "SCALE = 2")
+    assert skewbench.read(rows.file.iloc[-1]).state[0] == "OUTDATED"

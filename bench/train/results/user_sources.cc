@@ -1,0 +1,50 @@
+#include "bench/train/results/user_sources.h"
+
+#include <iterator>
+#include <numeric>
+#include <set>
+#include <sstream>
+
+#include "bench/train/tasks/python_process.h"
+
+namespace skewbench::train {
+namespace {
+
+/// Each has the form CHECKSUM:ROLE:NAME:PATH.
+std::set<std::string> source_words(const std::string& text) {
+  std::istringstream words(text);
+  return {std::istream_iterator<std::string>(words), {}};
+}
+
+}  // namespace
+
+std::string gather_user_sources(const exchange::Communicator& communicator, const std::vector<PythonProcess*>& processes,
+                                const std::string& earlier) {
+  std::string mine;
+  exchange::agree(communicator, [&] {
+    for (PythonProcess* process : processes) {
+      std::string words;
+      if (process) std::getline(process->call("sources" + earlier, /*answer=*/nullptr), words);
+      mine += " " + words;
+    }
+  });
+  const int length = static_cast<int>(mine.size());
+  std::vector<int> lengths(static_cast<std::size_t>(communicator.size())), offsets(lengths.size());
+  MPI_CALL(MPI_Allgather(&length, 1, MPI_INT, lengths.data(), 1, MPI_INT, communicator.handle()));
+  std::exclusive_scan(lengths.begin(), lengths.end(), offsets.begin(), 0);
+  std::string all(static_cast<std::size_t>(offsets.back() + lengths.back()), ' ');
+  MPI_CALL(MPI_Allgatherv(mine.data(), length, MPI_CHAR, all.data(), lengths.data(), offsets.data(), MPI_CHAR, communicator.handle()));
+  std::string text;
+  for (const std::string& word : source_words(all)) text += " " + word;
+  return text;
+}
+
+std::string first_changed_source(const std::string& earlier, const std::string& present) {
+  for (const std::string& word : source_words(earlier)) {
+    const std::size_t path = word.rfind(':') + 1;
+    if (present.find(" " + word.substr(0, path)) == present.npos) return word.substr(path);
+  }
+  return "";
+}
+
+}  // namespace skewbench::train
