@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING
 
 import pandas
 
-from skewbench import Error, run_grid
+from skewbench import Error
 from skewbench.analysis.report import evaluations
 from skewbench.analysis.runs import results_file, sweep_cases, user_code
 from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps import case_state
-from skewbench.jobs.run import runner
+from skewbench.jobs.run import grid, runner
+from skewbench.jobs.run.grid import Request
 from skewbench.paths import IN_CLONE, ROOT
-from skewbench.run_grid import Request
 
 if TYPE_CHECKING:
     from skewbench.torch_task import TorchTask
@@ -83,7 +83,7 @@ def train(
     folder, file = _split_destination(out)
     outcomes = []
     with _scratch_folder(folder) as scratch:
-        requests = run_grid.expand({"task": task, **options}, cases, Path(scratch))
+        requests = grid.expand({"task": task, **options}, cases, Path(scratch))
         if file and len(requests) > 1:
             raise Error(f"out={file} holds one case, but there are {len(requests)}; name a folder")
         for number, request in enumerate(requests, start=1):
@@ -119,7 +119,7 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
             print(f"training again ({reason}); the earlier result is now {place}", flush=True)
 
     exit_code, log = _run(_arguments(request.options | {"out": file}), progress, listener.poll)
-    _report_messages(exit_code, [run_grid.shorten(line, scratch) for line in log], progress)
+    _report_messages(exit_code, [grid.shorten(line, scratch) for line in log], progress)
     outcome = sweep_cases.find_case(folder, request)
     if not outcome.complete:
         raise Error(f"the run has left no result of {request.name}: {outcome.reason}")

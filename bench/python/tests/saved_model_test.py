@@ -88,7 +88,7 @@ def test_a_task_starts_from_the_average_with_its_frozen_part(trained):
     rows = skewbench.train(file, init=f"file:{first.file[0]}", seed=2, ranks=1, **SHORT)
     assert rows.loss[0] == pytest.approx(first.loss_of_average.iloc[-1], rel=1e-6)
     assert "/init=file:first.h5@" in rows.case[0]
-    with pytest.raises(skewbench.Error, match="pass out= and save_model='average'"):
+    with pytest.raises(skewbench.Error, match="save-model"):
         skewbench.load(rows)
 
 
