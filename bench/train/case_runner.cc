@@ -167,6 +167,8 @@ class TypedCaseRunner : public CaseRunner {
       progress_->headline(fallbacks);
     std::string warning = warning_between_averages();
     if (warning.empty()) warning = trainer_.algorithm().closing_warning();
+    if (const std::string collapse = evaluator_->describe_collapse(); !collapse.empty())
+      warning += warning.empty() ? collapse : "; " + collapse;
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
     if (settings_.save_model != "none") agreed([&] { save_models(settings_, data_, ctx_, *evaluator_, file_.get()); });
     finish("PASSED", "", warning);
@@ -295,7 +297,8 @@ class TypedCaseRunner : public CaseRunner {
   std::string record(int64_t step, bool full) {
     const auto known = std::ranges::find(past_.rows, step, &EvaluationRow::step);
     if (known != past_.rows.end()) {
-      mean_training_loss(step);  // starts the next row's sums
+      mean_training_loss(step);                        // starts the next row's sums
+      if (step == steps_) evaluator_->evaluate(full);  // a row does not say who is at chance level
       restore_timers(*known);
       return why_not_finite(*known);
     }

@@ -88,6 +88,15 @@ TEST(CaseRunner, AModelThatIsNotFiniteDoesNotPass) {
   EXPECT_EQ(verdict_of({{"workers", "16"}, {"epochs", "1"}, {"lr", "1e-3"}, {"eval-samples", "16"}}), "PASSED");
 }
 
+TEST(ChanceLevel, IsTheShareOfAnyClass) {
+  const std::vector<double> equal(10, 0.1), unequal = class_shares(std::vector<int32_t>{0, 0, 0, 0, 0, 0, 0, 2, 2, 5});
+  for (const double accuracy : {0.0, 0.07, 0.1, 0.105}) EXPECT_TRUE(is_at_chance_level(accuracy, equal)) << accuracy;
+  for (const double accuracy : {0.12, 0.9, std::nan("")}) EXPECT_FALSE(is_at_chance_level(accuracy, equal)) << accuracy;
+  for (const double accuracy : {0.1, 0.2, 0.7}) EXPECT_TRUE(is_at_chance_level(accuracy, unequal)) << accuracy;
+  for (const double accuracy : {0.65, 0.72}) EXPECT_FALSE(is_at_chance_level(accuracy, unequal)) << accuracy;
+  EXPECT_FALSE(is_at_chance_level(1, std::vector<double>{1}));
+}
+
 TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
   const Settings settings =
       parse_case("train:synthetic:6x6x1,8,800,200/logistic/none/ring/n4/similar:1/d_psgd/seed1/batch=10/eval-samples=80");

@@ -146,6 +146,7 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
 
   const auto if_classes = [&](double accuracy) { return ctx_.task().has_classes() ? accuracy : std::numeric_limits<double>::quiet_NaN(); };
   for (const Evaluation& evaluation : evaluate_workers(x, samples, full)) {
+    if (evaluation.is_at_chance) numbers.workers_at_chance.push_back(evaluated_[numbers.loss.size()]);
     numbers.loss.push_back(evaluation.loss());
     numbers.accuracy.push_back(if_classes(evaluation.accuracy()));
     numbers.accuracy_top5.push_back(if_classes(evaluation.accuracy_top5()));

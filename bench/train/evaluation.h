@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "bench/train/context.h"
+#include "bench/train/tasks/chance_level.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/aligned.h"
 #include "partitions/dataset.h"
@@ -17,6 +18,7 @@ struct EvaluationNumbers {
   double loss_of_average = 0, accuracy_of_average = 0;
   std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
   std::array<double, kMaxMetrics> metrics_of_average{};
+  std::vector<int> workers_at_chance;
   double consensus_distance = 0;  ///< sqrt(1/n sum_i |x_i - mean|^2) over the trainable parameters
 };
 
@@ -52,6 +54,9 @@ class Evaluator {
 
   /// Returns the task's metrics at the last evaluate(), for the log: the workers' mean, and the averaged model's value. May be empty.
   std::string describe_metrics() const;
+
+  /// Returns a warning if workers were at chance level in the last evaluate(). Otherwise it is empty.
+  std::string describe_collapse() const { return chance_level_warning(latest_.workers_at_chance, std::ssize(evaluated_)); }
 
  private:
   void record_metrics();

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import random
 import warnings
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -141,6 +142,7 @@ class Scorer:
         has_accuracy: whether the loss shows the class scores, or metrics= has an accuracy.
         metric_names: the other entries of metrics=.
         adds_up: whether the results of two evaluations can be added.
+        class_shares: the distinct shares that the classes had among the targets of the last evaluation, if known.
         notes: sentences for the log.
     """
 
@@ -148,6 +150,7 @@ class Scorer:
         self._task, self._forward = task, forward
         self.metric_names = [name for name in task.metrics if name != "accuracy"]
         self.notes = []
+        self.class_shares = []
         self._place = None
         probes = [self._samples_with_targets(loader, count) for count in PROBE_SAMPLES]
         whole = self._observe(loader(probes[0] + probes[1]))
@@ -208,6 +211,7 @@ class Scorer:
     def _reset(self) -> None:
         self._loss = _LossSums()
         self._top1 = self._top5 = self._targets = 0
+        self._class_sizes = Counter()
         self._metrics = Metrics(self._task.metrics)
 
     def add(self, load: Loader) -> None:
@@ -223,6 +227,9 @@ class Scorer:
             top1, top5 = seen.predictions.hits()
             self._top1 += top1
             self._top5 += top5
+            self._class_sizes.update(seen.predictions.target.tolist())
+        elif "accuracy" in self._task.metrics and _is_one_class_each(seen.target):
+            self._class_sizes.update(seen.target.tolist())
         output = model_outputs.unwrap(seen.output)
         self._metrics.add(output, seen.target, seen.count)
 
@@ -233,5 +240,11 @@ class Scorer:
         values = self._metrics.compute()
         if "accuracy" in values:
             top1, top5, targets = values.pop("accuracy"), math.nan, 1
+        total = sum(self._class_sizes.values())
+        self.class_shares = sorted({size / total for size in self._class_sizes.values()})
         self._reset()
         return loss_sum, top1, top5, loss_weight, targets, *values.values()
+
+
+def _is_one_class_each(target: object) -> bool:
+    return torch.is_tensor(target) and target.dim() == 1 and not target.is_floating_point()

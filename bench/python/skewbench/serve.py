@@ -160,6 +160,9 @@ class TaskServer:
             self._model_writer = saved_model.Writer(os.fsdecode(bytes.fromhex(path)))
         self._model_writer.write(group, self._runner.modules(tensor_at(x, self._size)))
 
+    def _class_shares(self):
+        return self._runner.class_shares
+
     def _read_batch(self, count, samples, labels):
         if self._takes_images:
             return self._data.read_images(samples, count), tensor_at(labels, count, "int32").long()

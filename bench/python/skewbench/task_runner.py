@@ -253,3 +253,8 @@ class TaskRunner:
         self._scorer.add(self._loader(batch))
         self._flat.release()
         return self._scorer.finish() if is_last else ()
+
+    @property
+    def class_shares(self) -> list[float]:
+        """The distinct shares of the classes among the targets of the last evaluation. Empty if they are unknown."""
+        return self._scorer.class_shares

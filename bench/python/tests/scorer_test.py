@@ -219,3 +219,10 @@ def test_a_run_reports_the_same_for_any_batches_and_blocks_and_its_metrics_reach
     assert f"perplexity {last.perplexity:.4g} (average {last.perplexity_of_average:.4g})" in capsys.readouterr().out
     table = CliRunner().invoke(report.command, [str(tmp_path), "--metric", "perplexity"]).output
     assert f"{last.perplexity:.4g}" in table and f"{last.perplexity_of_average:.4g}" in table
+
+
+def test_class_shares_are_those_of_the_counted_targets():
+    runner, x = start(Net(), entropy, PADDED)
+    evaluate(runner, x, 7)
+    sizes = PADDED[PADDED >= 0].bincount().tolist()
+    assert runner.class_shares == sorted({size / sum(sizes) for size in sizes})

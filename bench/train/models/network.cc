@@ -8,6 +8,7 @@
 #include "bench/train/models/network_device.h"
 #include "bench/train/models/network_passes.h"
 #include "bench/train/models/network_threads.h"
+#include "bench/train/tasks/chance_level.h"
 
 namespace skewbench::train {
 namespace {
@@ -244,7 +245,9 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, const Batch& batc
 
 template <class T>
 Evaluation BasicNetwork<T>::evaluate(const T* parameters, const Batch& samples) {
-  return evaluate(parameters, samples.count, reinterpret_cast<const uint8_t*>(samples.samples), samples.labels);
+  Evaluation sums = evaluate(parameters, samples.count, reinterpret_cast<const uint8_t*>(samples.samples), samples.labels);
+  sums.is_at_chance = is_at_chance_level(sums.accuracy(), class_shares({samples.labels, static_cast<std::size_t>(samples.count)}));
+  return sums;
 }
 
 template class BasicNetwork<float>;

@@ -10,6 +10,7 @@
 
 #include "bench/train/models/network.h"
 #include "bench/train/settings/settings.h"
+#include "bench/train/tasks/chance_level.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/device/ipc.h"
 
@@ -138,6 +139,9 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   Evaluation sums;
   for (double* sum : {&sums.loss_sum, &sums.correct, &sums.correct_top5, &sums.loss_weight, &sums.targets}) *sum = next_number(reply);
   for (std::size_t m = 0; m < metric_names_.size(); ++m) sums.metrics[m] = next_number(reply);
+  reply = call("class_shares");
+  const std::vector<double> shares(std::istream_iterator<double>(reply), {});
+  sums.is_at_chance = is_at_chance_level(sums.accuracy(), shares);
   return sums;
 }
 

@@ -44,6 +44,7 @@ struct Evaluation {
   double loss_weight = 0;                     ///< what the loss's mean divides by: samples, counted targets or their class weights
   double targets = 0;                         ///< the predictions that count
   std::array<double, kMaxMetrics> metrics{};  ///< the values of Task::metric_names(); they are no sums
+  bool is_at_chance = false;                  ///< see chance_level.h; false if the task cannot tell. It is no sum either
 
   /// For `count` samples that have one target each, and the same weight.
   static Evaluation of_samples(int64_t count, double loss_sum, double correct = 0, double correct_top5 = 0) {

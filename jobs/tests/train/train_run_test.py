@@ -60,6 +60,17 @@ class Length(RunTest):
                 self.assertRegex(warning, pattern)
                 self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
 
+    def test_workers_that_know_one_class_end_with_a_warning(self):
+        case = {"dataset": "synthetic:4x4x1,2,64,16", "model": "mlp", "workers": "2", "batch": "4", "epochs": "3"}
+        for skew, is_collapsed in (("label:100", True), ("iid", False)):
+            path = self.folder / f"{is_collapsed}.h5"
+            output = self.run_train({**case, "algorithm": "no_communication", "skew": skew}, 2, path)
+            with h5py.File(path, "r") as file:
+                warning = file["environment"].attrs.get("warning", "")
+                self.assertEqual(file["payload_bytes"][()].max(), 0)
+            self.assertEqual("ended at chance level" in warning, is_collapsed, output)
+            self.assertEqual("".join(re.findall("WARNING: (.*)", output)), warning)
+
 
 class Contents(RunTest):
     def test_the_file_is_complete_and_follows_the_schema(self):
