@@ -16,7 +16,7 @@ import torch
 from torch import Tensor
 
 from skewbench import model_outputs
-from skewbench.loss_terms import TermWatcher, name_of
+from skewbench.loss_terms import TermWatcher, is_transformed, name_of
 
 EQUAL_SCORE = 0.5  # valid as a logit and as a probability
 # What reaches the loss only through one of these calls is a feature and not a score.
@@ -38,6 +38,11 @@ class Predictions:
     target: Tensor  # [counted]
     is_counted: Tensor  # [positions]
     pull: Tensor  # [positions], see _pull()
+
+    def weigh_the_same(self) -> bool:
+        """Returns whether the loss gives all counted targets the same weight."""
+        pull = self.pull[self.is_counted]
+        return len(pull) == 0 or bool(pull.min() > 0.98 * pull.max())
 
     def hits(self) -> tuple[int, int]:
         """Returns the top-1 and the top-5 hits. Ties go to the lower class. A NaN score is a miss."""
@@ -110,7 +115,7 @@ def _may_be_scores(value: object) -> bool:
 
 
 def _is_dense(tensor: Tensor) -> bool:
-    return tensor.layout == torch.strided and not tensor.is_nested
+    return tensor.layout == torch.strided and not tensor.is_nested and not is_transformed([tensor])
 
 
 def _is_subsequence(classes: Tensor, target: Tensor) -> bool:
@@ -134,6 +139,12 @@ def _confirms(target: Tensor, found: Predictions) -> bool:
     return False
 
 
+def _class_numbers(target: Tensor, axis: int) -> Tensor:
+    """Converts one-hot targets, and returns any others as they are."""
+    is_one_hot = ((target == 0) | (target == 1)).all() and (target.sum(axis) == 1).all()
+    return target.byte().argmax(axis) if is_one_hot else target
+
+
 def _pull(gradient: Tensor, axis: int) -> Tensor:
     """Returns [positions], the range of the gradient over the classes."""
     return (gradient.amax(axis) - gradient.amin(axis)).flatten().float()
@@ -141,6 +152,7 @@ def _pull(gradient: Tensor, axis: int) -> Tensor:
 
 def read_gradient(scores: Tensor, gradient: Tensor, axis: int, targets: list[Tensor]) -> Predictions | None:
     """Returns what the gradient at equal scores shows. None unless that is one class of `targets` for each position."""
+    targets = [_class_numbers(target, axis) if target.shape == scores.shape else target for target in targets]
     scores = scores.detach().movedim(axis, -1).flatten(0, -2)
     gradient = gradient.movedim(axis, -1).flatten(0, -2)
     lowest, wanted = gradient.min(1)

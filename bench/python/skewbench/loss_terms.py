@@ -10,7 +10,7 @@ import contextlib
 import math
 import numbers
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 import torch
@@ -65,6 +65,11 @@ def name_of(function: object) -> str:
     return getattr(function, "__name__", "").strip("_")
 
 
+def is_transformed(values: Sequence) -> bool:
+    """Returns whether one is a tensor inside torch.func.vmap or the like, which has neither a value nor an address."""
+    return any(torch.is_tensor(value) and torch._C._functorch.is_functorch_wrapped_tensor(value) for value in values)
+
+
 def _is_scalar(value: object) -> bool:
     return isinstance(value, numbers.Real) or (torch.is_tensor(value) and value.dim() == 0 and not value.is_complex())
 
@@ -94,10 +99,15 @@ def _divisor(name: str, arguments: tuple, options: dict) -> float:
 
 
 class TermWatcher(TorchFunctionMode):
-    """Follows the arithmetic on scalar tensors while it is active."""
+    """Follows the arithmetic on scalar tensors while it is active.
+
+    Attributes:
+        saw_empty_mean: whether any mean was over nothing, even one that cannot be followed to the loss.
+    """
 
     def __init__(self) -> None:
         super().__init__()
+        self.saw_empty_mean = False
         self._known = {}  # id: (tensor, terms); holding the tensor keeps its id unique
 
     def terms_of(self, scalar: Tensor | float) -> list[Term]:
@@ -110,15 +120,23 @@ class TermWatcher(TorchFunctionMode):
 
     def __torch_function__(self, function, types, arguments=(), options=None):
         options = options or {}
+        if is_transformed(arguments):
+            return function(*arguments, **options)
         operands = []
         if arguments and all(map(_is_scalar, arguments[:2])):  # read them first, as the call may work in place
             operands = [self.terms_of(operand) for operand in arguments[:2]]
         elif arguments and id(arguments[0]) in self._known:
             operands = [self.terms_of(arguments[0])]
         result = function(*arguments, **options)
-        if torch.is_tensor(result) and result.numel() == 1 and result.is_floating_point():
+        if (
+            torch.is_tensor(result)
+            and result.numel() == 1
+            and result.is_floating_point()
+            and not is_transformed([result])
+        ):
             terms = self._terms_after(name_of(function), operands, arguments, options, result.item())
             self._known[id(result)] = result, terms
+            self.saw_empty_mean |= any(term.divisor == 0 for term in terms)
         return result
 
     def _terms_after(self, name: str, operands: list, arguments: tuple, options: dict, value: float) -> list[Term]:

@@ -37,8 +37,10 @@ def check_metrics(metrics: object) -> None:
 
 def _join(name: str, tensors: list[Tensor], counts: list[int], may_pad: bool) -> Tensor | None:
     """Concatenates a tensor's batches. Returns None if it does not have a part for each sample, as a loss does not."""
-    if any(tensor.dim() == 0 or len(tensor) % count for tensor, count in zip(tensors, counts)):
-        return None
+    for tensor, count in zip(tensors, counts):
+        is_flattened = tensor.dim() in (1, 2) and len(tensor) % count == 0  # such as [samples * length, classes]
+        if tensor.shape[:1] != (count,) and not is_flattened:
+            return None
     shapes = sorted({tuple(tensor.shape[1:]) for tensor in tensors})
     if len(shapes) == 1:
         return torch.cat(tensors)
@@ -47,25 +49,30 @@ def _join(name: str, tensors: list[Tensor], counts: list[int], may_pad: bool) ->
     longest = [max(sizes) for sizes in zip(*shapes)]
     padded = []
     for tensor in tensors:
-        whole = tensor.new_full((len(tensor), *longest), PADDING if tensor.dtype == torch.int64 else 0)
+        whole = tensor.new_full((len(tensor), *longest), PADDING if name == "target" else 0)
         whole[tuple(slice(size) for size in tensor.shape)] = tensor
         padded.append(whole)
     return torch.cat(padded)
 
 
-def _concatenate(name: str, parts: list, counts: list[int], may_pad: bool) -> object:
-    """Returns the outputs or targets of several batches in the form of a single batch."""
-    if parts[0] is None:
-        return None
-    if isinstance(parts[0], list) and [len(part) for part in parts] == counts and name == "target":
-        return [value for part in parts for value in part]  # strings, or a detector's boxes
-    tensors = [model_outputs.tensors_of(part) for part in parts]
-    if not tensors[0] or any(each.keys() != tensors[0].keys() for each in tensors):
-        raise Error(f"the {name}s of the batches cannot be concatenated, {_ADVICE}")
-    joined = {path: _join(name, [each[path] for each in tensors], counts, may_pad) for path in tensors[0]}
-    if all(tensor is None for tensor in joined.values()):
-        raise Error(f"no tensor of the {name} has the samples along its first axis, {_ADVICE}")
-    return model_outputs.map_tensors(lambda path, _: joined[path], parts[0])
+def _lists_samples(value: object, count: int) -> bool:
+    """Returns whether the value is a list with an entry for each sample, as of strings or a detector's boxes."""
+    if not isinstance(value, list) or len(value) != count:
+        return False
+    return count == 1 or not all(torch.is_tensor(entry) and entry.shape[:1] == (count,) for entry in value)
+
+
+def _concatenate(name: str, values: list, counts: list[int], may_pad: bool) -> object:
+    """Returns the outputs or targets of several batches as those of one. What is not per sample becomes None."""
+    if all(map(torch.is_tensor, values)):
+        return _join(name, values, counts, may_pad)
+    if all(map(_lists_samples, values, counts)):
+        return [entry for value in values for entry in value]
+    parts = [model_outputs.parts_of(value) for value in values]
+    if any(each.keys() != parts[0].keys() for each in parts):
+        raise Error(f"the {name} has other parts in one batch than in another, {_ADVICE}")
+    joined = {key: _concatenate(name, [each[key] for each in parts], counts, may_pad) for key in parts[0]}
+    return model_outputs.with_parts(values[0], joined) if joined else None
 
 
 def _number(name: str, value: object) -> float:
@@ -111,6 +118,8 @@ class Metrics:
                 value = metric.compute()
             else:
                 output = _concatenate("output", self._outputs, self._counts, may_pad)
+                if output is None:
+                    raise Error(f"the model's output does not have the samples along its first axis, {_ADVICE}")
                 value = metric(output, _concatenate("target", self._targets, self._counts, may_pad))
             values[name] = _number(name, value)
         return values

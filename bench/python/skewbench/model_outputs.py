@@ -40,7 +40,8 @@ def unwrap(output: object) -> object:
     return logits
 
 
-def _parts(output: object) -> dict:
+def parts_of(output: object) -> dict:
+    """Returns the items of a tuple, list or dict, or the attributes of a record. Anything else has none."""
     if isinstance(output, Mapping):
         return dict(output)
     if isinstance(output, (tuple, list)):
@@ -56,7 +57,7 @@ def tensors_of(output: object, path: Path = ()) -> dict[Path, Tensor]:
     if torch.is_tensor(output):
         return {path: output}
     tensors = {}
-    for key, part in _parts(output).items():
+    for key, part in parts_of(output).items():
         tensors.update(tensors_of(part, (*path, key)))
     return tensors
 
@@ -65,7 +66,12 @@ def map_tensors(function: Callable[[Path, Tensor], object], output: object, path
     """Returns a copy of the output with function(path, tensor) in the place of each tensor."""
     if torch.is_tensor(output):
         return function(path, output)
-    parts = {key: map_tensors(function, part, (*path, key)) for key, part in _parts(output).items()}
+    parts = {key: map_tensors(function, part, (*path, key)) for key, part in parts_of(output).items()}
+    return with_parts(output, parts)
+
+
+def with_parts(output: object, parts: dict) -> object:
+    """Returns a copy of the output in which `parts` replace its parts_of()."""
     if not parts:
         return output
     if hasattr(output, "_fields"):

@@ -40,12 +40,13 @@ class _Observation:
     def __init__(self, task: TorchTask, forward: Callable[..., ForwardPass], load: Loader) -> None:
         self._task, self._forward, self._load = task, forward, load
         batch, self.count = load()
-        self.target = _clone(batches.target_of(batch))  # the user's code may change the batch
-        holders = self.target if self.target is not None else _clone(batch)
-        self.targets = list(model_outputs.tensors_of(holders).values())
+        target = batches.target_of(batch)
+        self.target = _clone(batch if target is None else target)  # the user's code may change the batch
+        self.targets = list(model_outputs.tensors_of(self.target).values())
         self._watcher = class_scores.OriginWatcher()
         result = forward(batch, is_training=False, watcher=self._watcher)
         self.loss = result.loss.item()
+        self.rounding = torch.finfo(result.loss.dtype).eps
         self.output = result.output
         self.terms = self._watcher.terms_of(result.loss)
         if len(self.terms) < 2:
@@ -87,7 +88,11 @@ class _Observation:
         return True
 
     def weighted(self, rule: str, divided: list[bool]) -> list[tuple[float, float]]:
-        """Returns the sum and the weight of each term of the loss. `divided` says which have a divisor of their own."""
+        """Returns the sum and the weight of each term of the loss.
+
+        By the rule "divisors", a term weighs what it was seen to divide by if `divided` says so, and else its samples.
+        By the others, the loss is one term: a mean over "targets" or "samples", or a "sum".
+        """
         has_nothing = self.is_empty or (self.predictions is not None and self.counted == 0)
         if rule == "divisors" and len(self.terms) == len(divided):
             sums = []
@@ -173,7 +178,7 @@ class Scorer:
         for _ in range(PROBE_DRAWS):
             indices = [generator.randrange(len(self._task.test)) for _ in range(count)]
             seen = self._observe(loader(indices))
-            if not seen.is_empty and seen.loss != 0:
+            if math.isfinite(seen.loss) and seen.loss != 0:
                 break
         return indices
 
@@ -185,7 +190,9 @@ class Scorer:
 
     def _choose_weights(self, whole: _Observation, parts: list[_Observation]) -> None:
         """Picks the first rule by which the losses of the parts give the loss of the whole."""
-        rules = ["targets", "samples", "sum"] if self._place else ["samples", "sum"]
+        rules = ["samples", "sum"]
+        if whole.predictions and whole.predictions.weigh_the_same():
+            rules.insert(0, "targets")
         self._divided = []
         alike = [seen.terms for seen in (whole, *parts) if len(seen.terms) == len(whole.terms)]
         if len(alike) > 1:
@@ -198,7 +205,7 @@ class Scorer:
                 sums.add(part.weighted(self._rule, self._divided))
             total, weight = sums.total()
             expected = whole.loss if self._rule == "sum" else whole.loss * weight
-            if math.isclose(total, expected, rel_tol=1e-4):
+            if math.isclose(total, expected, rel_tol=max(1e-4, whole.rounding)):
                 if self._rule == "sum":
                     self.notes.append("the loss is a sum over the batch; the test loss is that sum per sample")
                 return

@@ -225,19 +225,27 @@ class TaskRunner:
         self._flat.bind(x)
         loss = self._forward(samples, is_training=True).loss
         self._flat.finish_training(loss, x, out, self._replay(samples, key))
-        if not math.isnan(loss.item()) or not self._has_no_targets(x, batch, key):
-            return loss.item()
-        if not out[self._parameter_range].isfinite().all():  # a hand-written mean has divided by 0
-            out[self._parameter_range] = 0
-        return None
+        if math.isnan(loss.item()) and self._excuse_empty_mean(x, batch, out, key):
+            return None
+        return loss.item()
 
-    def _has_no_targets(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], key: Sequence[int]) -> bool:
-        """Repeats a training batch whose loss was NaN, and returns whether that was a mean over no targets."""
+    def _excuse_empty_mean(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> bool:
+        """Repeats a training batch whose loss was NaN, and returns whether a mean over no targets is the cause.
+
+        PyTorch's own losses then have a finite gradient. One that divides by 0 itself has not, and gets zeros in `out`.
+        """
         watcher = loss_terms.TermWatcher()
         self._flat.bind(x)
         loss = self._forward(self._load(batch, key)[0], is_training=True, watcher=watcher).loss
         self._flat.release()
-        return loss_terms.has_no_targets(watcher.terms_of(loss))
+        if out[self._parameter_range].isfinite().all():
+            return watcher.saw_empty_mean
+        if not loss_terms.has_no_targets(watcher.terms_of(loss)):
+            return False
+        out[self._parameter_range] = 0
+        return True
 
     def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
         key = batch.indices[:1] if isinstance(batch, Selection) else ()

@@ -151,7 +151,29 @@ def test_a_sum_is_reported_per_sample_and_a_loss_that_is_no_mean_is_named():
     assert "depends on eval_batch" in runner.notes[0]
 
 
-@pytest.mark.parametrize("loss", [entropy, by_hand, lambda s, y: 2 * entropy(s, y, weight=WEIGHTS) + 0 * s.mean()])
+def test_one_hot_targets_and_a_model_that_uses_vmap():
+    def forward(scores, target):
+        penalty = torch.func.vmap(lambda rows: rows.square().mean())(scores).mean()
+        return F.cross_entropy(scores.mT, target.mT) + penalty, scores
+
+    runner, x = start(Net(forward), None, F.one_hot(LABELS).float())
+    assert evaluate(runner, x, 7)[1] == accuracy_of(TABLE[TOKENS], LABELS)
+
+
+def test_a_loop_over_samples_weights_them_equally_even_if_all_start_with_the_same_loss():
+    def loss(scores, target):
+        return sum(map(F.cross_entropy, scores, target)) / len(target)
+
+    target = torch.where(torch.arange(CLASSES) == 0, LABELS, PADDED)
+    runner, _ = start(Net(scale=0), loss, target)
+    assert evaluate(runner, TABLE.flatten(), 7)[0] == pytest.approx(loss(TABLE[TOKENS], target).item())
+
+
+def stacked(scores, target):
+    return torch.stack([entropy(scores, target, weight=WEIGHTS), 0 * scores.mean()]).sum()
+
+
+@pytest.mark.parametrize("loss", [entropy, by_hand, stacked])
 def test_a_batch_without_targets_has_no_loss_but_a_true_nan_stays(loss):
     runner, x = start(Net(), loss, PADDED)
     out = torch.ones_like(x)
@@ -185,6 +207,16 @@ def test_metrics_see_the_whole_test_set_however_its_batches_are_padded():
     assert (runner.metric_names, runner.evaluations_add_up) == (["perplexity", "median"], False)
     for size in (3, 32):
         assert evaluate(runner, x, size) == pytest.approx(expected, rel=1e-5)
+
+
+def test_metrics_get_the_whole_batch_if_it_has_no_target_and_none_for_what_is_not_per_sample():
+    def check(output, batch):
+        assert output["loss"] is None and torch.equal(output["scores"], TABLE[TOKENS])
+        return batch["name"] == [str(i) for i in range(COUNT)]
+
+    samples = [{"tokens": tokens, "name": str(i)} for i, tokens in enumerate(TOKENS)]
+    model = Net(lambda s: {"loss": s.square().mean(), "scores": s})
+    assert evaluate(*start(model, None, samples, metrics={"check": check}), 8)[2] == 1
 
 
 @pytest.mark.parametrize(
