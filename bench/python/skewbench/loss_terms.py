@@ -54,7 +54,7 @@ def watching(mode: TorchFunctionMode | None) -> Iterator[None]:
     """Shows PyTorch's calls to `mode`, if there is one. Compiled modules run uncompiled meanwhile."""
     with contextlib.ExitStack() as stack:
         if mode is not None:
-            if "torch._dynamo" in sys.modules and hasattr(torch.compiler, "set_stance"):
+            if "torch._dynamo" in sys.modules and hasattr(getattr(torch, "compiler", None), "set_stance"):
                 stack.enter_context(torch.compiler.set_stance("force_eager"))
             stack.enter_context(mode)
         yield

@@ -194,6 +194,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         epoch, step, samples: the progress.
         accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
         accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
+        NAME, NAME_of_average: each of the task's metrics=, for the mean worker and the averaged model.
         payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
         file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
             "OUTDATED" if a module or data file of yours that the run has read is different now.

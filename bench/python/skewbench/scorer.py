@@ -98,7 +98,10 @@ class _Observation:
             sums = []
             for term, has_divisor in zip(self.terms, divided):
                 weight = term.divisor if has_divisor else self.count
-                is_void = term.divisor == 0 or (has_nothing and has_divisor and term.value == 0 and weight <= 1)
+                is_clamped = term.value == 0 and has_divisor and weight <= 1  # as by sum / count.clamp(min=1)
+                is_void = term.divisor == 0 or (
+                    is_clamped and (has_nothing or (not self.predictions and self.count > 1))
+                )
                 sums.append((0.0, 0.0) if is_void else (term.value * weight, weight))
             return sums
         if rule == "sum":
@@ -228,6 +231,10 @@ class Scorer:
         if math.isnan(seen.counted) and math.isfinite(seen.loss):
             warnings.warn(f"no accuracy, as the loss of a batch hides its targets; {HOW_TO_GET_ACCURACY}", stacklevel=1)
             rule = "samples" if rule == "targets" else rule
+        if rule == "divisors" and len(seen.terms) != len(self._divided) and seen.loss != 0 and math.isfinite(seen.loss):
+            warnings.warn(
+                "the loss has other terms in some batches, so the test loss depends on eval_batch", stacklevel=1
+            )
         self._loss.add(seen.weighted(rule, self._divided))
         self._targets += seen.counted
         if seen.predictions:

@@ -169,6 +169,13 @@ def test_a_loop_over_samples_weights_them_equally_even_if_all_start_with_the_sam
     assert evaluate(runner, TABLE.flatten(), 7)[0] == pytest.approx(loss(TABLE[TOKENS], target).item())
 
 
+def test_a_masked_regression_that_avoids_dividing_by_zero():
+    def loss(scores, target):
+        return ((scores[..., 0] - target).square() * (target >= 0)).sum() / (target >= 0).sum().clamp(min=1)
+
+    assert evaluate(*start(Net(), loss, PADDED), 3)[0] == pytest.approx(loss(TABLE[TOKENS], PADDED).item())
+
+
 def stacked(scores, target):
     return torch.stack([entropy(scores, target, weight=WEIGHTS), 0 * scores.mean()]).sum()
 
