@@ -121,6 +121,7 @@ class TypedCaseRunner : public CaseRunner {
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
     if (data_.python)
       for (const std::string& note : data_.python->notes()) progress_->headline("NOTE: " + note);
+    if (const std::string note = algorithm().note(); !note.empty()) progress_->headline("NOTE: " + note);
     evaluations_ = evaluation_steps(trainer_.steps_in(settings_.eval_every), steps_);
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress_->headline(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));

@@ -64,7 +64,6 @@ TEST(CaseRunner, StatisticsOfOneValueAreRefusedAtTheStart) {  // the last maps o
   const std::vector<std::pair<Choices, const char*>> refused = {
       {{{"batch", "1"}}, "--batch 1: the batch statistics"},
       {{{"batch", "1"}, {"norm", "batch_renorm"}, {"kernels", "ref"}}, "--batch 1: the batch statistics"},
-      {{{"algorithm", "fedavg:epochs=1"}, {"topology", "complete"}}, "9 samples of worker 0 end in a batch of one"},
       {{{"algorithm", "data_quantization:select=0.5"}, {"topology", "star"}, {"norm", "evo_norm_first"}}, "batches of one sample"},
       {{{"norm", "evo_norm_first"}, {"eval-full", "1"}}, "evaluation on 33 test samples"},
       {{{"norm", "group:64"}, {"dataset", "synthetic:1x1x1,2,18,33"}}, "each of 64 groups"}};

@@ -121,6 +121,9 @@ class TaskServer:
     def _notes(self):
         return [note + "\n" for note in self._runner.notes]
 
+    def _one_sample(self, part):
+        return [self._runner.why_not_one_sample[part]]
+
     def _tensors(self):
         words = []
         for name, kind, rows, columns in self._runner.tensors:

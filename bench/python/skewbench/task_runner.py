@@ -8,6 +8,7 @@ import hashlib
 import math
 import random
 import sys
+import warnings
 import zlib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -44,7 +45,8 @@ class TaskRunner:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
         has_accuracy, metric_names, evaluations_add_up: see Scorer.
         notes: sentences for the log.
-        eval_batch: the most samples to pass to evaluate().
+        eval_batch: the most samples to pass to evaluate(), or one more if it cannot take a single sample.
+        why_not_one_sample: for "train" and "test", how the model fails on a batch of one sample, or "".
     """
 
     def __init__(self, task: TorchTask, device: str = "cpu") -> None:
@@ -61,6 +63,12 @@ class TaskRunner:
         self._modes = Modes(self._modules)
         self.notes = list(self._modes.notes)
         self._share_module()
+        self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
+        if self.why_not_one_sample["test"]:
+            self.notes.append(
+                "evaluation merges a last batch of one sample into the batch before it, "
+                f"because {self.why_not_one_sample['test']}"
+            )
         self.tensors = self._flat.tensors
         self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
         self._flat.release()
@@ -89,6 +97,18 @@ class TaskRunner:
                 "the same samples differ when they are loaded again, so results depend on the number of ranks "
                 "(let transforms and collate= draw from the global generators of torch, random or numpy)"
             )
+
+    def _try_one_sample(self, is_training: bool) -> str:
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")
+                self._forward(self._spread_batch(1).load(), is_training)
+        except Exception as error:  # batch norm raises a ValueError, and squeeze() leads to all kinds
+            first_line = str(error).strip().partition("\n")[0]
+            return f"the model fails on one sample ({type(error).__name__}: {first_line})"
+        finally:
+            self._flat.release()
+        return ""
 
     def _spread_batch(self, count: int, shift: int = 0) -> Replay:
         """Loads training samples that are evenly spread over the set."""

@@ -130,6 +130,16 @@ class WithoutPyTorch(TaskTest):
             rank.open_ipc_handle("c9" * 64, library)
 
 
+class BatchOfOne(TaskTest):
+    def test_batch_norm_gets_no_last_batch_of_one_sample(self):
+        options = {**OWN, "workers": "4", "skew": "iid", "topology": "complete", "algorithm": "fedavg:epochs=1"}
+        self.passes(
+            options, ON_LOADING="model[1] = nn.BatchNorm1d(16, track_running_stats=False); test[:] *= 4; del test[129:]"
+        )
+        self.assertIn("NOTE: 4 of 4 workers merge a last batch of one sample", self.output)
+        self.assertIn("NOTE: evaluation merges a last batch of one sample", self.output)
+
+
 class Training(TaskTest):
     def assert_like_our_network(self, kind, options, ranks=1, **named):
         want = self.passes({**IMAGES, **options, "model": "logistic"}, **named)

@@ -24,6 +24,8 @@ class Algorithm {
   virtual void step() = 0;
   /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
+  /// A sentence for the start of the log, or nothing.
+  virtual std::string note() const { return ""; }
   /// Collective. Returns what the result of a finished run should warn of, or "".
   virtual std::string closing_warning() { return ""; }
   /// The process that runs the algorithm, if it is written in Python.

@@ -67,6 +67,8 @@ PythonTask::PythonTask(const Settings& settings, int local_rank)
           metric_names_.size(), kMaxMetrics);
   reply = call("notes");
   for (std::string note; std::getline(reply >> std::ws, note);) notes_.push_back(note);
+  std::getline(call("one_sample train") >> std::ws, why_not_train_one_);
+  std::getline(call("one_sample test") >> std::ws, why_not_evaluate_one_);
   reply = call("tensors");
   const std::string table = reply.str();
   digits_ += fmt::format("{:08x}", checksum_of(table.data(), std::ssize(table)));
@@ -131,8 +133,9 @@ double PythonTask::loss_and_gradient(const float* parameters, const Batch& batch
 Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   const std::string x = share_parameters(parameters);
   std::istringstream reply;
-  for (int64_t first = 0; first < samples.count; first += evaluation_batch_) {
-    const int64_t count = std::min(evaluation_batch_, samples.count - first);
+  for (int64_t first = 0, count = 0; first < samples.count; first += count) {
+    count = std::min(evaluation_batch_, samples.count - first);
+    if (samples.count - first - count == 1 && !why_not_evaluate_one_.empty()) ++count;
     const bool is_last = first + count == samples.count;
     reply = call(fmt::format("evaluate {} {} {:d}", x, share_samples(samples, first, count), is_last));
   }

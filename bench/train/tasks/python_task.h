@@ -35,6 +35,8 @@ class PythonTask : public Task<float> {
   bool has_classes() const override { return has_accuracy_; }
   std::vector<std::string> metric_names() const override { return metric_names_; }
   bool evaluations_add_up() const override { return evaluations_add_up_; }
+  std::string why_no_batch_of_one() const override { return why_not_train_one_; }
+  std::string why_no_evaluation_of(int64_t samples) const override { return samples == 1 ? why_not_evaluate_one_ : ""; }
   Memory memory() const override { return memory_; }
   void use_memory(Memory memory) override { memory_ = memory; }
   void initial_parameters(uint64_t seed, float* parameters) const override;
@@ -64,6 +66,7 @@ class PythonTask : public Task<float> {
   mutable PythonProcess python_;
   Layout layout_;
   std::string digits_;
+  std::string why_not_train_one_, why_not_evaluate_one_;  // empty if the model takes a batch of one sample
   mutable uint64_t initial_checksum_ = 0;
   std::vector<std::string> metric_names_, notes_;
   bool evaluations_add_up_ = true, has_accuracy_ = false, takes_images_ = false;

@@ -171,6 +171,15 @@ class Formulas(RunTest):
                 velocity *= momentum == "keep"
                 assert_close(got["trajectory"][step], x)
 
+    def test_a_short_last_batch_is_dropped_or_merged(self):
+        for last in ("drop", "merge"):
+            options = {"algorithm": f"fedavg:epochs=1,last={last}", "topology": "complete", "epochs": "1"}
+            got = self.train(options | {"eval-every": "1"})
+            x = got["trajectory"][0].copy()
+            for worker in np.arange(N).repeat(np.maximum(SHARDS // BATCH, 1)):
+                x[worker] -= RATE * gradient(x[worker], worker)
+            assert_close(got["trajectory"][-1, 0], np.average(x, axis=0, weights=SHARDS))
+
     def test_fednova_and_scaffold_with_unequal_shards(self):
         steps, p = 2 * -(-SHARDS // BATCH), SHARDS / SHARDS.sum()
         reach = (steps - 0.5 * (1 - 0.5**steps) / (1 - 0.5)) / (1 - 0.5)  # Wang et al.'s closed form for heavy ball
