@@ -84,11 +84,11 @@ class FlatModule:
         first = [entry.initial for entry in self._parameters]
         second = [_nearby(value, generator) for value in first]
         self._discover(first, second, *probes)
+        self._constants = [saved for key, saved in self._snapshot.tensors.items() if key not in self._written]
         steps = [(first, probes[0]), (second, probes[0]), (first, probes[1]), (second, probes[0])]
         self._verify(steps, [entry.initial for entry in self._statistics])
         self._set_parameters(first)
 
-        self._constants = [saved for key, saved in self._snapshot.tensors.items() if key not in self._written]
         for saved in self._constants:
             saved.keep_a_sample()
         statistics = {entry.name for entry in self._statistics}
@@ -313,6 +313,7 @@ class FlatModule:
             else:
                 self._set_statistics(statistics)  # evaluation never changes a worker's, although observers try to
             trace.results.append(self._run(batch, is_training=False).item())
+        self._check_constants()
         trace.after_evaluation.extend(self._changes())
         self._reset()
         return trace
@@ -417,13 +418,16 @@ class FlatModule:
         """Ends a batch, so that the next worker sees nothing of it. Raises Error if a constant has changed."""
         for entry in self._parameters:
             entry.check_vector()
+        self._check_constants()
+        self._reset()
+
+    def _check_constants(self) -> None:
         for saved in self._constants:
             if saved.is_written():
                 raise Error(
                     f"{saved.name} changed, but a running statistic must be a buffer that the first training batch "
                     "writes to, if only with add_(0)"
                 )
-        self._reset()
 
     def finish_training(self, loss: Tensor, x: Tensor, out: Tensor, batch: Replay) -> None:
         """Follows a forward pass in training. Writes the gradient and the batch's statistics to `out`, and releases.

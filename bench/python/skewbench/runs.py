@@ -308,6 +308,8 @@ def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
     """Turns the messages in a run's log into warnings, or into an Error if the run failed."""
     messages = [line.partition(": ")[2] for line in log if line.startswith(_MESSAGE_PREFIXES)]
     if exit_code == 0:
+        if not was_printed:  # such as a dropped column
+            sys.stderr.writelines(f"{line}\n" for line in log if line.startswith("NOTE: "))
         for message in messages:
             warnings.warn(message, stacklevel=4)
         return

@@ -16,6 +16,7 @@ class TorchTask:
 
     A sample is a tuple (inputs..., target), or a dict with the target under "label" or "labels". A tuple's inputs are
     passed to the model by position. A dict's are passed by name, without the columns that forward() does not take.
+    The log names those. Parts of the model that are in eval mode stay so in training.
 
     Accuracy is reported if the loss shows which output holds class scores, and which targets count. Otherwise the log
     says so, and `metrics` can supply one.

@@ -165,6 +165,11 @@ class SharingTest(TaskTest):
                 m.heat /= 2
             return m.heat
 
+        def update_rarely(m, x):
+            m.steps += 1
+            if m.steps == 3:
+                m.target.copy_(x[0])
+
         def clamp(m, x):
             m.fc.weight.data.clamp_(-1, 1)
 
@@ -179,6 +184,7 @@ class SharingTest(TaskTest):
             ("carries loss.hidden from", Module(), {"loss": stateful_loss.requires_grad_(False)}),
             ("carries queue from", after(lambda m, x: m.queue.append(x), queue=[]), {}),
             ("carries heat from", after(cool_rarely, heat=1.0), {}),
+            ("target changed", after(update_rarely, steps=0, target=torch.zeros(6)), {}),
             ("the iterator calls", after(lambda m, x: next(m.calls), calls=itertools.count()), {}),
             ("global variable", after(lambda m, x: next(calls)), {}),
             ("shadow[0] shares memory with parameter fc.weight", tied, {}),

@@ -89,7 +89,7 @@ class TaskTest(unittest.TestCase):
                     parameter.data -= 0.1 * parameter.grad
         for name, at in worker.ranges.items():
             self.assertLess(
-                (worker.x[at] - torch.as_tensor(operator.attrgetter(name)(plain)).flatten()).abs().max(),
+                (worker.x[at] - torch.as_tensor(operator.attrgetter(name)(plain)).float().flatten()).abs().max(),
                 tolerance,
                 name,
             )
