@@ -82,6 +82,7 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
   test.count = count;
   for (const int64_t i : held) {
     test.labels.push_back(label(i));
+    if (!train.groups.empty()) test.groups.push_back(train.groups[static_cast<std::size_t>(i)]);
     for (int64_t h = 0; h < height; ++h) {
       const std::byte* const begin = train.sample(i, from) + first + h * from_row;
       test.samples.insert(test.samples.end(), begin, begin + row);

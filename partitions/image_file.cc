@@ -121,11 +121,12 @@ Dataset load_image_file(const std::string& path) {
           fmt::join(test, "x"), fmt::join(train, "x"));
   dataset.shape.dims = test;
   if (train != test) dataset.larger = train;
-  if (H5Lexists(file, "train/groups", H5P_DEFAULT) > 0) {
-    const Array groups = open_array(file, path, "train/groups", {"samples"});
-    REQUIRE(static_cast<int64_t>(groups.dims[0]) == dataset.train.count, "{} has {} entries for {} images", groups.name, groups.dims[0],
-            dataset.train.count);
-    dataset.train.groups = read_integers(groups);
+  for (const auto& [name, split] : {std::pair{"train/groups", &dataset.train}, {"test/groups", &dataset.test}}) {
+    if (H5Lexists(file, name, H5P_DEFAULT) <= 0) continue;
+    const Array groups = open_array(file, path, name, {"samples"});
+    REQUIRE(static_cast<int64_t>(groups.dims[0]) == split->count, "{} has {} entries for {} images", groups.name, groups.dims[0],
+            split->count);
+    split->groups = read_integers(groups);
   }
   dataset.classes = 1 + std::max(std::ranges::max(dataset.train.labels), std::ranges::max(dataset.test.labels));
   return dataset;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <numeric>
+#include <set>
 
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
@@ -54,7 +55,7 @@ Partition quantity_partition(const Request& r) {
 /// Assigns each group, largest first, to the worker with the fewest samples. The seed orders groups of equal size.
 Partition groups_partition(const Request& r) {
   REQUIRE(r.samples && !r.samples->train.groups.empty(),
-          "skew 'groups' needs a group for each sample: use a file: dataset with train/groups");
+          "skew 'groups' needs a group for each sample: pass groups= to TorchTask, or use a file: dataset with train/groups");
   const std::vector<int64_t>& group = r.samples->train.groups;
   std::map<int64_t, std::vector<int64_t>> samples;
   for (std::size_t i = 0; i < group.size(); ++i) samples[group[i]].push_back(static_cast<int64_t>(i));
@@ -131,7 +132,8 @@ const std::vector<Partitioner>& partitioners() {
          return classes_partition(static_cast<int64_t>(r.argument), r.labels, r.classes, r.workers, r.seed);
        }},
       {"quantity", "ALPHA", kMinAlpha, kMaxAlpha, "random samples, with shard sizes ~ Dir(ALPHA)", quantity_partition},
-      {"groups", "", 0, 0, "all samples of a group (a user, a place) on one worker, for files with train/groups", groups_partition},
+      {"groups", "", 0, 0, "all samples of a group (a user, a place) on one worker, for tasks with groups= and files with train/groups",
+       groups_partition},
       {"noise", "SIGMA", 0, 1,
        "iid with Gaussian noise on training images, rising linearly from 0 on worker 0 to SIGMA of the pixel range on the last",
        iid_partition},
@@ -206,6 +208,34 @@ std::vector<Named> list_partitioners() {
     list.push_back({partitioner.name + (argument.empty() ? "" : ":" + argument), partitioner.sentence});
   }
   return list;
+}
+
+Partition deal_alike(const Partition& training, std::span<const int64_t> training_kinds, std::span<const int64_t> test_kinds,
+                     uint64_t seed) {
+  std::map<int64_t, std::vector<std::size_t>> holders;  // [kind] the worker of each training sample, ascending
+  for (std::size_t w = 0; w < training.size(); ++w)
+    for (const int64_t i : training[w]) holders[training_kinds[static_cast<std::size_t>(i)]].push_back(w);
+  std::map<int64_t, std::vector<int64_t>> samples_of_kind;
+  for (const int64_t i : permutation(std::ssize(test_kinds), partition_random(seed, 0, Draw::test_order)))
+    samples_of_kind[test_kinds[static_cast<std::size_t>(i)]].push_back(i);
+  Partition dealt(training.size());
+  for (const auto& [kind, samples] : samples_of_kind) {
+    const std::vector<std::size_t>& workers = holders[kind];
+    if (workers.empty()) continue;
+    for (std::size_t k = 0; k < samples.size(); ++k) {
+      const std::size_t middle = (2 * k + 1) * workers.size() / (2 * samples.size());  // of the k-th of equal stretches
+      dealt[workers[middle]].push_back(samples[k]);
+    }
+  }
+  for (std::vector<int64_t>& shard : dealt) std::ranges::sort(shard);
+  return dealt;
+}
+
+std::vector<std::array<int64_t, 2>> workers_of_groups(const Partition& partition, std::span<const int64_t> groups) {
+  std::set<std::array<int64_t, 2>> pairs;
+  for (std::size_t w = 0; w < partition.size(); ++w)
+    for (const int64_t i : partition[w]) pairs.insert({groups[static_cast<std::size_t>(i)], static_cast<int64_t>(w)});
+  return {pairs.begin(), pairs.end()};
 }
 
 Histogram class_histogram(const Partition& partition, std::span<const int32_t> labels, int classes) {

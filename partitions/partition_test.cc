@@ -284,6 +284,17 @@ TEST(Quantity, SizesMatchTheDistribution) {
   expect_each_sample_once(make_partition("quantity:1e-6", labels, 10, 10, 1), 20000, "a tiny ALPHA leaves everyone a sample");
 }
 
+TEST(DealAlike, GivesEachWorkerItsShareOfEachKind) {
+  const std::vector<int64_t> training = {5, 5, 5, 5, -1, 8}, test = {5, -1, 5, 9, 5, 5, -1, 5, 5, 5, 5};
+  const Partition dealt = deal_alike({{0, 1, 2}, {3, 4}, {5}}, training, test, 1);
+  std::vector<std::multiset<int64_t>> kinds;
+  for (const auto& shard : dealt) {
+    kinds.emplace_back();
+    for (const int64_t i : shard) kinds.back().insert(test[static_cast<std::size_t>(i)]);
+  }
+  EXPECT_EQ(kinds, (std::vector<std::multiset<int64_t>>{{5, 5, 5, 5, 5, 5}, {-1, -1, 5, 5}, {}}));
+}
+
 TEST(Groups, StayTogetherOnTheLeastLoadedWorker) {
   const std::vector<int32_t> labels(12);
   Dataset data;

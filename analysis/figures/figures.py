@@ -15,7 +15,7 @@ from skewbench.analysis.figures.curves import Curve, Quantity
 from skewbench.analysis.figures.figure_style import QUIET, plt, ticker
 from skewbench.analysis.report import speed_up, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
-from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, Run
+from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, Run
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
 PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)
@@ -286,6 +286,8 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
     shown = {run.descriptions[name]: values for name, values in run.recorded.items() if name != CLOCK}
     for name in run.metric_names:
         shown[run.descriptions[METRIC_PREFIX + name]] = run.metric_of_workers(name)
+    for name in run.own_score_names:
+        shown[run.descriptions[OWN_PREFIX + name]] = run.own_scores(name)
     if run.payload_up_and_down() is None:
         shown["payload sent by a worker (MB)"] = run.rows["payload_bytes"] / 1e6
     else:

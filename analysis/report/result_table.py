@@ -13,7 +13,13 @@ from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
 from skewbench.analysis.runs.results_file import Run
 
-METRICS = {"mean": "mean worker", "worst": "worst worker", "average": "averaged model", "top5": "mean worker's top 5"}
+METRICS = {
+    "mean": "mean worker",
+    "worst": "worst worker",
+    "average": "averaged model",
+    "top5": "mean worker's top 5",
+    "own": "mean worker on its own test samples",
+}
 CLOCKS = {"measured": "training time", "virtual": "virtual time"}
 CLOCK_OPTIONS = ("sample-time", "latency", "bandwidth", "stream")  # they define the virtual clock
 MAIN_OPTIONS = ("algorithm", "norm", "topology")
@@ -83,10 +89,23 @@ class Cell:
             values = [run.metric_of_average(name)[-1] for run in self.finished]
         else:
             values = [run.metric_of_workers(name)[-1].mean() for run in self.finished]
+        return self._mean_text(values)
+
+    def _mean_text(self, values: list[float]) -> str:
         text = f"{np.mean(values):.4g}"
         if len(values) > 1 and np.isfinite(values).all():
             text += f"±{np.std(values, ddof=1):.2g}"
         return text + self._share_text(len(values))
+
+    def own_text(self, name: str) -> str:
+        """Returns the last score of the mean worker on its own test samples. An accuracy is in percent."""
+        if not self.finished:
+            return self._state_text()
+        if any(name not in run.own_score_names for run in self.finished):
+            return "-"
+        if name == "accuracy":
+            return self.accuracy_text("own")
+        return self._mean_text([run.own_scores(name)[-1].mean() for run in self.finished])
 
     def payload_text(self) -> str:
         """Returns the bytes that a worker sent in the whole run, as the mean over workers and seeds."""
@@ -177,6 +196,11 @@ class Grid:
     def metric_names(self) -> list[str]:
         """The tasks' own metrics."""
         return sorted({name for run in self.runs for name in run.metric_names})
+
+    @property
+    def own_score_names(self) -> list[str]:
+        """What runs with --eval-own have recorded."""
+        return sorted({name for run in self.runs for name in run.own_score_names})
 
     def values(self, option: str) -> list[str]:
         """Returns the distinct values of an option, in order."""

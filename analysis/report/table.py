@@ -22,7 +22,7 @@ from skewbench.analysis.report.result_table import (
     worst_state,
 )
 from skewbench.analysis.runs import stored, user_code
-from skewbench.analysis.runs.results_file import METRIC_PREFIX
+from skewbench.analysis.runs.results_file import METRIC_PREFIX, OWN_SAMPLES
 from skewbench.analysis.runs.sweep_cases import SweepResults
 
 DEFAULT_TARGET = 80.0  # percent
@@ -87,18 +87,20 @@ def clock_description(grid: Grid) -> str:
 
 
 def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
-    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, metrics, traffic and speed-up.
+    """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, own, metrics, traffic, speed-up.
 
     Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
     """
     if grid.has_accuracy:
-        metrics = [metric for metric in METRICS if metric != "top5" or metric == grid.metric]
+        metrics = [metric for metric in METRICS if metric in ("mean", "worst", "average", grid.metric)]
         columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
         blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
         blocks["accuracy"].notes += _notes(sweep, grid)
     else:
         blocks = {"loss": _block(grid, "Loss of the averaged model", {"loss": Cell.loss_text})}
         blocks["loss"].notes += _notes(sweep, grid)
+    if grid.own_score_names:
+        blocks["own"] = _own_block(grid)
     for name in grid.metric_names:
         blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
     blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": Cell.payload_text})
@@ -129,6 +131,21 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}"]
     title = f"Accuracy of the {METRICS[grid.metric]} in %"
     return Block(title, header, rows, 1 + len(labels), notes + _notes(sweep, grid))
+
+
+def _own_block(grid: Grid) -> Block:
+    columns = {}
+    for name in grid.own_score_names:
+        title = "accuracy in %" if name == "accuracy" else name.removeprefix(METRIC_PREFIX)
+        columns[title] = functools.partial(Cell.own_text, name=name)
+    block = _block(grid, f"The mean worker on its own test samples: {', '.join(columns)}", columns)
+    block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
+    runs = [run for run in grid.runs if run.own_score_names and run.evaluations]
+    most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
+    if most_without:
+        block.notes.append(f"workers without own test samples are left out: up to {most_without} in a run")
+    block.notes += _mark_notes(grid)
+    return block
 
 
 def _metric_block(grid: Grid, name: str) -> Block:

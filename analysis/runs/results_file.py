@@ -50,6 +50,7 @@ GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
 CLOCK = "virtual_seconds"  # in the group `recorded`
 METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a task's own metric in that group
+OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
 
@@ -125,11 +126,13 @@ class Run:
         return float(self.model.get("lowest_loss", "nan"))
 
     def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
-        """[E, evaluated workers] in %; top-5 for the metric "top5"."""
+        """[E, evaluated workers] in %; top-5 for the metric "top5". "own" has the workers of own_scores()."""
+        if metric == "own":
+            return 100 * self.own_scores("accuracy")
         return 100 * self.rows["accuracy_top5" if metric == "top5" else "accuracy"]
 
     def accuracy_percent(self, metric: str = "mean") -> np.ndarray:
-        """[E] in %: of the "mean" or "worst" worker, of the "average" model, or the mean "top5". NaN propagates."""
+        """[E] in %: of the "mean" or "worst" worker, the "average" model, or mean "top5" or "own". NaN propagates."""
         if metric == "average":
             return 100 * self.rows["accuracy_of_average"]
         if metric == "worst":
@@ -150,12 +153,28 @@ class Run:
         """[E] for one of `metric_names`: its value for the averaged model."""
         return self.recorded[METRIC_PREFIX + name + OF_AVERAGE][:, 0]
 
+    @property
+    def own_score_names(self) -> list[str]:
+        """What --eval-own has recorded: "accuracy", "loss" and "metric_NAME". Empty without that option."""
+        if self.config.get("eval-own") != "true":
+            return []
+        names = [name for name in self.recorded if name.startswith(OWN_PREFIX) and name != OWN_SAMPLES]
+        return sorted(name.removeprefix(OWN_PREFIX) for name in names)
+
+    def own_scores(self, name: str) -> np.ndarray:
+        """[E, workers that have own test samples] for one of `own_score_names`. For another name, NaN [E, 1]."""
+        if name not in self.own_score_names or not self.recorded[OWN_SAMPLES].any():
+            return np.full((self.evaluations, 1), np.nan)
+        return self.recorded[OWN_PREFIX + name][:, self.recorded[OWN_SAMPLES].any(axis=0)]
+
     def recorded_means(self) -> dict[str, np.ndarray]:
-        """Each of `recorded` as [E], the mean over the workers. A metric has only the evaluated ones."""
+        """Each of `recorded` as [E], the mean over the workers. Workers that were not scored are left out."""
         means = {name: values.mean(axis=1) for name, values in self.recorded.items()}
         for name in self.metric_names:
             means[METRIC_PREFIX + name] = self.metric_of_workers(name).mean(axis=1)
             means[METRIC_PREFIX + name + OF_AVERAGE] = self.metric_of_average(name)
+        for name in self.own_score_names:
+            means[OWN_PREFIX + name] = self.own_scores(name).mean(axis=1)
         return means
 
     def at_the_end(self, values: np.ndarray, last: int = 1) -> float:

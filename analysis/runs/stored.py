@@ -101,7 +101,7 @@ class StoredRun(Run):
         return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
 
     def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
-        if metric == "top5":
+        if metric in ("top5", "own"):
             return super().accuracy_of_workers(metric)
         return 100 * self.worst_and_best
 

@@ -249,6 +249,9 @@ def _driver_options(stated: dict) -> dict:
     options = {name: value for name, value in stated.items() if name not in LAUNCH}
     if str(options.get("skew")).startswith("split:"):
         options["skew"] = f"file:{_split_file(options)}"
+    kind, _, initial_model = str(options.get("init")).partition(":")
+    if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(initial_model):  # cases start in WORK
+        options["init"] = f"file:{os.path.abspath(initial_model)}"
     for name in PYTHON_FILES:
         is_example = str(options.get(name)).startswith(EXAMPLES)
         if is_example and Path.cwd() != paths.ROOT:

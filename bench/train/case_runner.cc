@@ -13,6 +13,7 @@
 
 #include "bench/harness/environment.h"
 #include "bench/train/evaluation.h"
+#include "bench/train/own_scores.h"
 #include "bench/train/preflight.h"
 #include "bench/train/results/build_hash.h"
 #include "bench/train/results/progress.h"
@@ -92,6 +93,7 @@ class TypedCaseRunner : public CaseRunner {
       evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data_.dataset, settings_.eval_samples, settings_.eval_workers, settings_.evaluated);
       evaluator_->check_sample_counts(/*full=*/false);
       if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
+      if (settings_.eval_own) own_scores_.emplace(settings_, data_, ctx_);
       REQUIRE(settings_.eval_gossip == 0 || ctx_.task().has_classes(), "--eval-gossip {} records an accuracy; {} has none",
               settings_.eval_gossip, settings_.options.text("model"));
       if (settings_.eval_gossip > 0)
@@ -117,6 +119,7 @@ class TypedCaseRunner : public CaseRunner {
     progress_->headline(settings_.case_string);
     progress_->headline(summary());
     if (settings_.preflight) progress_->headline("preflight: " + preflight_);
+    if (own_scores_) progress_->headline(own_scores_->description());
     if (!settings_.initial_model.empty()) progress_->headline("all workers start from the averaged model of " + settings_.initial_model);
     if (!warning_.empty()) progress_->headline("WARNING: " + warning_);
     if (data_.python)
@@ -274,6 +277,8 @@ class TypedCaseRunner : public CaseRunner {
     if (ctx_.task().has_classes() || data_.dataset.classes > 1)
       description.class_histogram = partitions::class_histogram(data_.partition, data_.dataset.train.labels, data_.dataset.classes);
     for (const auto& share : data_.partition) description.samples.push_back(std::ssize(share));
+    if (settings_.options.text("skew") == "groups")
+      description.groups = partitions::workers_of_groups(data_.partition, data_.dataset.train.groups);
     description.evaluated_workers = evaluator_->evaluated_workers();
     description.workers = settings_.workers;
     description.ranks = communicator_.size();
@@ -319,13 +324,15 @@ class TypedCaseRunner : public CaseRunner {
     row.loss_of_average = numbers.loss_of_average;
     row.accuracy_of_average = numbers.accuracy_of_average;
     row.consensus_distance = numbers.consensus_distance;
+    std::string scores = evaluator_->describe_metrics();
+    if (own_scores_) scores += (scores.empty() ? "" : "  ") + own_scores_->evaluate(step == 0 ? ctx_.x : evaluator_->models());
     if (step == steps_ && settings_.eval_gossip > 0) after_gossip_ = evaluator_->accuracy_after_gossip(settings_.eval_gossip, full);
     row.payload_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).payload; });
     row.wire_bytes = ctx_.collect([&](int i) { return ctx_.meter().ledger.sent_by(i).wire; });
     gather_seconds(row);
     for (const auto& recorded : ctx_.recorded()) row.recorded.push_back(ctx_.collect(recorded.of));
     write([&](ResultFile& file) { file.append(row); });
-    progress_->evaluation(row, evaluator_->describe_metrics());
+    progress_->evaluation(row, scores);
     return why_not_finite(past_.rows.emplace_back(std::move(row)));
   }
 
@@ -430,6 +437,7 @@ class TypedCaseRunner : public CaseRunner {
   exchange::Exchange& exchange_ = ctx_.exchange();
   const exchange::Placement& placement_ = exchange_.placement();
   std::unique_ptr<Evaluator<T>> evaluator_;
+  std::optional<OwnScores<T>> own_scores_;
   std::vector<double> after_gossip_;  // [worker]; empty before the last step
   std::string preflight_;             // its report
   TextPairs topology_texts_;          // rank 0

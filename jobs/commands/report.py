@@ -32,8 +32,8 @@ from skewbench.analysis.runs.results_file import METRIC_PREFIX
     "--metric",
     metavar="NAME",
     default="mean",
-    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model) or top5. "
-    "A name from a task's metrics= prints only its table. [mean]",
+    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model), top5 or own "
+    "(after --eval-own). A name from a task's metrics= prints only its table. [mean]",
 )
 @click.option(
     "--clock",
@@ -75,6 +75,8 @@ def command(
     grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
     if metric not in (*METRICS, "accuracy", *grid.metric_names):
         raise Error(f"these runs have no metric '{metric}', only {', '.join([*METRICS, *grid.metric_names])}")
+    if metric == "own" and not grid.own_score_names:
+        raise Error("--metric own needs runs that were trained with --eval-own")
     if metric in grid.metric_names:
         if table_name or brief or out:
             raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")

@@ -195,30 +195,32 @@ def _classes(dataset: data.Dataset) -> list[int | str]:
     return labels
 
 
-def _column(name: str, dataset: data.Dataset, column: str) -> list:
+def _column(name: str, dataset: data.Dataset, column: str, noun: str) -> list:
     values = _stored(dataset, column)
     if values is not None:
         return values
     if not isinstance(dataset[0], Mapping) or column not in dataset[0]:
-        raise Error(f"the {name} set has no column {column!r} to take labels from")
+        raise Error(f"the {name} set has no column {column!r} to take {noun}s from")
     return [sample[column] for sample in _samples(dataset)]
 
 
-def read_labels(name: str, dataset: data.Dataset, source: Sequence | str | Callable | None) -> list[int | str]:
-    """Returns a label for each sample. `source` is as TorchTask's `labels`. Raises Error if it does not fit."""
+def read_labels(
+    name: str, dataset: data.Dataset, source: Sequence | str | Callable | None, noun: str = "label"
+) -> list[int | str]:
+    """Returns a label for each sample. `source` is as TorchTask's `labels`. An Error calls a label `noun`."""
     if source is None:
         return _classes(dataset)
     if isinstance(source, str):
-        values = _column(name, dataset, source)
+        values = _column(name, dataset, source, noun)
     elif callable(source):
         values = [source(sample) for sample in _samples(dataset)]
     else:
         values = as_list(source)
     if len(values) != len(dataset):
-        raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} labels")
+        raise Error(f"the {name} set has {len(dataset)} samples but {len(values)} {noun}s")
     labels = [_label(value) for value in values]
     if None in labels:
         index = labels.index(None)
         shown = " ".join(repr(values[index]).split())[:40]
-        raise Error(f"labels must be integers or strings, but {name} sample {index} has the label {shown}")
+        raise Error(f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}")
     return labels

@@ -126,14 +126,6 @@ def _unpack(packed: bytes) -> tuple[dict, dict | None]:
     return torch.load(io.BytesIO(packed), map_location="cpu", weights_only=True)  # a file must not run code
 
 
-def _state_of(module: torch.nn.Module) -> Mapping:
-    state = module.state_dict()
-    for name in state:
-        if name.rpartition(".")[2] == "num_batches_tracked":  # it has counted the batches of all workers of the rank
-            state[name] = torch.zeros_like(state[name])
-    return state
-
-
 def require_savable(module: torch.nn.Module, prefix: str, statistics: set[str]) -> None:
     """Raises Error unless load() could restore a module. `statistics` names the buffers that training changes."""
     for path, layer in module.named_modules(prefix=prefix):
@@ -166,8 +158,8 @@ class Writer:
 
     def write(self, name: str, modules: dict[str, torch.nn.Module]) -> None:
         """Adds the group `name` for the modules {"": model, "loss": loss, if it is one}. Raises Error if that fails."""
-        model = _state_of(modules[""])
-        loss = _state_of(modules["loss"]) if "loss" in modules else None
+        model = modules[""].state_dict()
+        loss = modules["loss"].state_dict() if "loss" in modules else None
         try:
             with h5py.File(self._path, "r+") as file:
                 group = self._write_group(file, name, model)

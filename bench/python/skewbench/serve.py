@@ -137,6 +137,12 @@ class TaskServer:
     def _labels(self, part):
         return self._runner.labels(part)
 
+    def _groups(self, part):
+        return self._runner.groups(part)
+
+    def _knows_test_labels(self):
+        return [int(self._runner.knows_test_labels())]
+
     def _initial(self, out):
         self._runner.initial_parameters(tensor_at(out, self._size))
 

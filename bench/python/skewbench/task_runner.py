@@ -35,6 +35,21 @@ class Selection:
     indices: list[int]
 
 
+def _is_list(source: object) -> bool:
+    """Returns whether labels= or groups= lists values, and so says nothing about another dataset."""
+    return not (source is None or isinstance(source, str) or callable(source))
+
+
+def _numbering(train: list[int | str], test: list[int | str]) -> dict[int | str, int]:
+    """Numbers labels in sorted order. Those of the test set alone come last."""
+
+    def integers_first(label):
+        return isinstance(label, str), label
+
+    ordered = sorted(set(train), key=integers_first) + sorted(set(test) - set(train), key=integers_first)
+    return {label: i for i, label in enumerate(ordered)}
+
+
 class TaskRunner:
     """Computes the gradients and evaluations of all workers of a rank.
 
@@ -179,19 +194,36 @@ class TaskRunner:
         task = self._task
         self._seed(())
         train = batches.read_labels("train", task.train, task.labels)
-        if task.test_labels is not None:
-            test = batches.read_labels("test", task.test, task.test_labels)
-        elif task.labels is None or isinstance(task.labels, str) or callable(task.labels):
-            test = batches.read_labels("test", task.test, task.labels)
+        if self.knows_test_labels():
+            test = batches.read_labels("test", task.test, task.labels if task.test_labels is None else task.test_labels)
         else:
             test = train[:1] * len(task.test)
-
-        def integers_first(label):
-            return isinstance(label, str), label
-
-        ordered = sorted(set(train), key=integers_first) + sorted(set(test) - set(train), key=integers_first)
-        number = {label: i for i, label in enumerate(ordered)}
+        number = _numbering(train, test)
         return {"train": [number[label] for label in train], "test": [number[label] for label in test]}
+
+    def knows_test_labels(self) -> bool:
+        """Returns False if labels("test") are only placeholders, because labels= is a list for the training set."""
+        return self._task.test_labels is not None or not _is_list(self._task.labels)
+
+    @functools.cached_property
+    def _train_groups(self) -> list[int | str]:
+        self._seed(())
+        return batches.read_labels("train", self._task.train, self._task.groups, "group")
+
+    def groups(self, part: str) -> list[int]:
+        """Returns the groups of "train" or "test", numbered like labels(). It is empty if the task names none."""
+        task = self._task
+        if task.groups is None:
+            return []
+        groups = self._train_groups
+        if part == "test":
+            if task.test_groups is None and _is_list(task.groups):
+                return []
+            source = task.groups if task.test_groups is None else task.test_groups
+            self._seed(())
+            groups = batches.read_labels("test", task.test, source, "group")
+        number = _numbering(self._train_groups, groups)
+        return [number[group] for group in groups]
 
     def labels(self, part: str) -> list[int]:
         """Returns the labels of "train" or "test", numbered in sorted order. Those of the test set alone come last."""

@@ -31,6 +31,9 @@ class TorchTask:
             sample. The default is the targets. If they are not classes, all samples get the same label.
         collate: turns a list of samples into a batch, like a DataLoader's collate_fn.
         test_labels: the same for the test set. The default is `labels`, unless that is a sequence.
+        groups: the client of each training sample, such as its writer, in the forms of `labels`. --skew groups keeps a
+            client's samples on one worker.
+        test_groups: the same for the test set, for --eval-own. The default is `groups`, unless that is a sequence.
         metrics: {name: function(output, target)}. A function gets the outputs and targets of all test samples at
             once, and returns a number. An object with reset(), update(output, target) and compute() gets them batch
             by batch instead. "accuracy", a fraction, replaces the suite's.
@@ -52,6 +55,8 @@ class TorchTask:
         collate: Callable | None = None,
         *,
         test_labels: Sequence | str | Callable | None = None,
+        groups: Sequence | str | Callable | None = None,
+        test_groups: Sequence | str | Callable | None = None,
         metrics: Mapping[str, object] | None = None,
         eval_batch: int = 128,
         find_unused_parameters: bool = False,
@@ -64,6 +69,8 @@ class TorchTask:
             raise Error(f"eval_batch= must be a positive integer, but is {eval_batch!r}")
         if metrics is not None:
             check_metrics(metrics)
+        if groups is None and test_groups is not None:
+            raise Error("test_groups= needs groups= for the training set")
         batches.check_dataset("train", train)
         batches.check_dataset("test", test)
         self.model = model
@@ -73,6 +80,8 @@ class TorchTask:
         self.collate = collate
         self.labels = labels
         self.test_labels = test_labels
+        self.groups = groups
+        self.test_groups = test_groups
         self.metrics = dict(metrics or {})
         self.eval_batch = eval_batch
         self.find_unused_parameters = find_unused_parameters

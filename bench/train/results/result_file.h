@@ -29,6 +29,7 @@ struct RunDescription {
   std::vector<std::array<int32_t, 4>> edges;          ///< phase, lane, from, to; none for `complete`
   std::vector<std::vector<int64_t>> class_histogram;  ///< [n][K]; empty for tasks without classes
   std::vector<int64_t> samples;                       ///< [n] training samples of each worker
+  std::vector<std::array<int64_t, 2>> groups;         ///< each group and its worker; only with --skew groups
   std::vector<int32_t> evaluated_workers;             ///< [m]
   int workers = 0, ranks = 0;
   int64_t vector_length = 0;  ///< d, elements of a worker's vector

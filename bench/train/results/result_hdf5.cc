@@ -87,6 +87,7 @@ void write_hdf5(const std::string& path, const Attributes& attributes, const Run
   write_dataset(file, "partition/samples", {workers}, run.samples);
   if (!run.class_histogram.empty())
     write_dataset(file, "partition/class_histogram", {workers, run.class_histogram.front().size()}, flatten(run.class_histogram));
+  if (!run.groups.empty()) write_dataset(file, "partition/groups", {run.groups.size(), 2}, flatten(run.groups));
   write_dataset(file, "evaluated_workers", {run.evaluated_workers.size()}, run.evaluated_workers);
   write_dataset(file, "edge_bytes", {edges.size(), 4},
                 flatten(edges, [](const EdgeRow& edge) { return std::array{edge.from, edge.to, edge.payload, edge.wire}; }));

@@ -69,6 +69,9 @@ const std::vector<OptionGroup>& case_options() {
         {"eval-point", "after_mixing",
          "Models to evaluate: after_mixing | before_mixing (after the local step). Does not affect training."},
         {"eval-gossip", "0", "Rounds of gossip averaging after the last step. The result records each worker's accuracy after them."},
+        {"eval-own", "false",
+         "Also score each worker on its own test samples: those of its groups with --skew groups, otherwise a share with its mix of "
+         "labels."},
         {"holdout", "0", "Size of a class-balanced validation set, held out from training and evaluated instead of the test set."},
         {"trajectory", "false", "Write every worker's parameters after every step."}}},
       {"Virtual clock",

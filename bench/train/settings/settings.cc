@@ -144,6 +144,17 @@ bool reduces_by_library(const Options& options, const ChosenAlgorithm& algorithm
 
 void add_warning(Settings& settings, const std::string& warning) { settings.warning += (settings.warning.empty() ? "" : "; ") + warning; }
 
+/// Throws where neither groups nor labels tell which test samples are like a worker's.
+void check_own_test_samples(const Options& options, const Settings& settings) {
+  const std::string &skew = options.text("skew"), &dataset = options.text("dataset");
+  REQUIRE(settings.has_images, "--eval-own deals test samples by group or label; {} has neither", options.text("model"));
+  REQUIRE(!skew.starts_with("similar"), "--eval-own adds nothing to --skew {}, which scores each worker on its own samples", skew);
+  REQUIRE(!dataset.starts_with("collaboration"), "--eval-own adds nothing to --dataset {}, which scores each worker on its own samples",
+          dataset);
+  REQUIRE(!partitions::FeatureSkew(skew, settings.workers, 0).any(), "--eval-own does not apply to --skew {}, which changes no test image",
+          skew);
+}
+
 /// Checks and stores the options that say when and how the models are evaluated.
 void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
   settings.eval_every = positive_duration(options, "eval-every");
@@ -167,6 +178,8 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
     REQUIRE(edges <= topology::kMostEdges, "--eval-gossip {} needs a graph of at most {} edges; {} of {} workers has {}",
             settings.eval_gossip, topology::kMostEdges, options.text("topology"), settings.workers, edges);
   }
+  settings.eval_own = options.flag("eval-own");
+  if (settings.eval_own) check_own_test_samples(options, settings);
   if (const std::string& target = options.text("stop-at"); target != "none") {
     settings.stop_at = options.number("stop-at");
     REQUIRE(*settings.stop_at > 0, "--stop-at must be positive, not {}", target);

@@ -41,6 +41,7 @@ struct Settings {
   int64_t eval_gossip = 0;          ///< rounds of averaging after the last step
   int64_t eval_samples = 2000, eval_full = 1;
   int eval_workers = 64;
+  bool eval_own = false;
   int64_t holdout = 0;                   ///< training samples that are evaluated instead of the test set
   double drop = 0;                       ///< probability that a message is lost
   exchange::Speeds speeds{};             ///< for the virtual clock

@@ -109,8 +109,23 @@ partitions::Dataset PythonTask::take_dataset() {
     REQUIRE(!reads_labels || std::ranges::max(dataset.train.labels) > 0,
             "--skew {} splits by label, but all training samples of {} have the same; pass labels= to TorchTask", skew, file);
   }
+  const bool is_by_group = settings_.options.text("skew") == "groups", deals_test_set = settings_.eval_own && settings_.holdout == 0;
+  if (std::vector<int64_t> groups = is_by_group ? read_groups("train") : std::vector<int64_t>(); !groups.empty()) {
+    dataset.train.groups = std::move(groups);  // they replace those of --dataset
+    dataset.test.groups = deals_test_set ? read_groups("test") : std::vector<int64_t>();
+  }
+  REQUIRE(is_by_group || !deals_test_set || call("knows_test_labels").str() == "done 1",
+          "--eval-own deals the test samples by label, but {} lists only those of the training set; pass test_labels= to TorchTask", file);
   sample_bytes_ = dataset.shape.bytes();
   return dataset;
+}
+
+/// Returns the group of each sample of "train" or "test". It is empty if the task names none.
+std::vector<int64_t> PythonTask::read_groups(const std::string& part) {
+  std::istringstream reply = call("groups " + part);
+  const std::vector<int64_t> groups(std::istream_iterator<int64_t>(reply), {});
+  if (!groups.empty()) digits_ += fmt::format("{:08x}", checksum_of(groups.data(), std::ssize(groups) * int64_t{sizeof(int64_t)}));
+  return groups;
 }
 
 void PythonTask::initial_parameters(uint64_t, float* parameters) const {
