@@ -130,7 +130,7 @@ class SharingTest(TaskTest):
         for model in (
             after(grow_table, length=0, table=torch.zeros(0, 1)),
             after(grow_table, length=7, table=torch.arange(7)[:, None].cos()),
-            after(rescale, length=2),
+            after(rescale, length=0),
             after(lambda m, x: setattr(m, "last_input", x)),
             after(lambda m, x: m.mask.copy_(torch.eye(6)[0].log()).exp(), mask=torch.eye(6)[0].log()),
         ):
