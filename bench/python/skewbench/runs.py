@@ -92,6 +92,9 @@ def train(
             if file:
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
             outcomes.append(_obtain(request, Path(scratch), callback, again, progress))
+    for outcome in outcomes:
+        if "warning" in outcome.run.environment:
+            warnings.warn(f"{outcome.run.environment['warning']} (in {outcome.name})", stacklevel=2)
     for note in user_code.tell_apart(outcomes):
         warnings.warn(note, stacklevel=2)
     return _frame(outcomes)

@@ -235,3 +235,18 @@ def test_no_process_outlives_the_caller(folder, number):
     if number == signal.SIGKILL:
         wait_for(lambda: not processes_in(folder))
     assert processes_in(folder) == []
+
+
+def test_a_collapse_on_unequal_classes_is_a_warning_also_for_stored_rows(tmp_path):
+    source = """
+import skewbench, torch
+def task(data):
+    samples = [(torch.zeros(1), int(i % 8 == 0)) for i in range(64)]
+    return skewbench.TorchTask(torch.nn.Linear(1, 2), torch.nn.functional.cross_entropy, samples, samples)
+"""
+    file = tmp_path / "blind.py"
+    file.write_text(source)
+    for _ in range(2):
+        with pytest.warns(UserWarning, match="every evaluated worker ended at chance level"):
+            rows = skewbench.train(file, workers=1, batch=8, lr=0.5, out=tmp_path / "runs", progress=False)
+        assert rows["accuracy"].iloc[-1] == 0.875
