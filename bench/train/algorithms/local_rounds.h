@@ -17,12 +17,12 @@ namespace skewbench::train {
 
 /// Returns the parameters that LocalRounds reads, followed by the algorithm's `own`. `every` is the default length of a round.
 inline std::vector<Parameter> round_parameters(const char* every, std::vector<Parameter> own) {
-  own.insert(
-      own.begin(),
-      {{"every", every, "1 ..", "steps between two averages"},
-       {"epochs", "0", "0 ..", "local passes between two averages, which are then weighted by shard size; 0: use every"},
-       {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
-       {"last", "auto", "auto | drop | merge", "a pass's short last batch; auto keeps it, unless the model fails on its one sample"}});
+  own.insert(own.begin(),
+             {{"every", every, "1 ..", "steps between two averages"},
+              {"epochs", "0", "0 ..", "local passes between two averages, which are then weighted by shard size; 0: use every"},
+              {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
+              {"last", "auto", "auto | drop | merge",
+               "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
   return own;
 }
 
@@ -36,7 +36,6 @@ class LocalRounds : public Algorithm {
     REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos, "{} sets the length of a round twice, by every and by epochs",
             spelling);
     REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name, epochs_);
-    REQUIRE(epochs_ > 0 || last_ == "auto", "{}: last applies only to rounds by epochs, whose passes may end with a short batch", spelling);
     for (int i = 0; i < ctx.workers() && epochs_ > 0; ++i)
       REQUIRE(ctx.feed().shard_size(i) != 1 || why_not_one_.empty(),
               "{}: worker {} has only one sample, but {}; use another --skew or --seed", spelling, i, why_not_one_);
