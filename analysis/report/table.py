@@ -92,7 +92,9 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
     Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
     """
     if grid.has_accuracy:
-        metrics = [metric for metric in METRICS if metric in ("mean", "worst", "average", grid.metric)]
+        metrics = ["mean", "worst", "average"]
+        if grid.metric == "top5":
+            metrics.append("top5")
         columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
         blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
         blocks["accuracy"].notes += _notes(sweep, grid)
