@@ -23,7 +23,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr int kWorkers = 7;  // divides unevenly among 2 or 3 ranks
-const Checkpoints::Identity kIdentity{"a case", "a program", [] { return std::string("some data"); }};
+const Checkpoints::Identity kIdentity{"a case", "a program", [] { return std::string("some-data"); }};
 
 Past past_at(int64_t step) {
   Past past;
@@ -155,7 +155,7 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
   const auto why = [&](Checkpoints::Identity identity, IfChanged if_changed = IfChanged::refuse) {
     return refusal([&] { checkpoints(world_, identity, if_changed).read(state.state); });
   };
-  const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program, [] { return std::string("other data"); }};
+  const Checkpoints::Identity other_data{kIdentity.case_string, kIdentity.program, [] { return std::string("other-data"); }};
   const Checkpoints::Identity other_program{kIdentity.case_string, "another", kIdentity.data},
       other_case{"b", kIdentity.program, kIdentity.data};
   EXPECT_NE(why(other_case).find("belongs to case a case, not b; move it away"), std::string::npos) << why(other_case);
