@@ -268,6 +268,7 @@ class TypedCaseRunner : public CaseRunner {
     if (!sources.empty()) description.environment.emplace_back("user_sources", sources);
     if (!settings_.variant.empty()) description.environment.emplace_back("variant", settings_.variant);
     description.topology = topology_texts_;
+    if (const std::string route = trainer_.mean_route(ctx_.clock()); !route.empty()) description.topology.emplace_back("mean_route", route);
     const Task<T>& task = ctx_.task();
     description.model = {{"parameters", format(task.layout().parameters())},
                          {"vector_length", format(task.layout().size())},

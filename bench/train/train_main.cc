@@ -15,6 +15,7 @@
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
+#include "bench/train/timing_run.h"
 
 namespace skewbench::train {
 namespace {
@@ -66,7 +67,8 @@ int run(int argc, char** argv) {
       if (is_rank_zero()) fmt::print("{}", answer);
       return 0;
     }
-    REQUIRE(!line.out.empty(), "--out FILE.h5 is missing: it names the result file");
+    REQUIRE(!line.out.empty() || !line.time_on.empty(), "--out FILE.h5 is missing: it names the result file");
+    REQUIRE(line.out.empty() || line.time_on.empty(), "--time-on writes no result, so omit --out {}", line.out);
   } catch (const Error& error) {
     if (is_rank_zero()) fmt::print(stderr, "train: {}\n", error.what());
     else sleep(2);  // The first rank to fail makes the launcher kill rank 0, which may not have printed yet.
@@ -78,6 +80,10 @@ int run(int argc, char** argv) {
   const exchange::Communicator communicator;
   try {
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
+    if (!line.time_on.empty()) {
+      fmt::print("{}", agreed([&] { return time_on_networks(settings, line.time_on, communicator); }));
+      return 0;
+    }
     settings.variant = line.variant;
     settings.save_model = line.save_model;
     settings.preflight = line.preflight;

@@ -128,6 +128,12 @@ void Trainer<T>::begin_step(double epoch) {
   ++steps;
 }
 
+template <class T>
+std::string Trainer<T>::mean_route(exchange::VirtualClock& clock) const {
+  if (!takes_exact_means(settings_)) return "";
+  return clock.route_of(topology::Collective::mean, static_cast<double>(ctx_->exchanged()) * sizeof(T)).route.name();
+}
+
 template class Trainer<float>;
 template class Trainer<double>;
 

@@ -25,6 +25,9 @@ class Trainer {
   double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_->steps_in(duration.count); }
   int64_t planned_steps() const { return std::llround(steps_in(settings_.epochs)); }  ///< of --epochs
 
+  /// Returns the route by which the exact mean of the models travels on that clock, such as "hub:3". Empty if the run takes none.
+  std::string mean_route(exchange::VirtualClock& clock) const;
+
   Context<T>& context() { return *ctx_; }
   Algorithm& algorithm() const { return *algorithm_; }
   device::Queue* queue() const { return queue_.get(); }  ///< null on the host

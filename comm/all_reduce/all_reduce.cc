@@ -170,8 +170,7 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
     case Method::library: sum_by_library(local_inputs(weight, source)); break;
   }
   count_payload();
-  const auto n = static_cast<double>(placement_.workers());
-  meter_.clock.run_ring_rounds(transport_.communicator(), 2 * (placement_.workers() - 1), static_cast<double>(count_) * sizeof(T) / n);
+  meter_.clock.run_collective(transport_.communicator(), topology::Collective::mean, static_cast<double>(count_) * sizeof(T));
   return result_.data();
 }
 

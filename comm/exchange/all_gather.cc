@@ -24,7 +24,7 @@ std::vector<std::byte> all_gather_bytes(const Communicator& communicator, const 
     sent.payload += (placement.workers() - 1) * record_bytes;
     sent.wire += (placement.ranks() - 1) * record_bytes;
   }
-  meter.clock.run_ring_rounds(communicator, placement.workers() - 1, static_cast<double>(record_bytes));
+  meter.clock.run_collective(communicator, topology::Collective::gather, static_cast<double>(record_bytes));
   return all;
 }
 

@@ -238,10 +238,11 @@ void Exchange::add_messages(ChannelState& channel) {
   }
 }
 
-/// Adds one virtual arrival time per worker of each neighbouring rank. These bytes are not counted.
+/// Adds a summary of the virtual arrivals for each worker of each neighbouring rank. These bytes are not counted.
 void Exchange::add_arrival_times(const PhasePlan& phase) {
-  remote_arrivals_.assign(phase.neighbours().size() * static_cast<std::size_t>(placement_.local()), 0);
-  const auto bytes = [](int workers) { return workers * static_cast<int64_t>(sizeof(double)); };
+  remote_arrivals_.assign(phase.neighbours().size() * static_cast<std::size_t>(placement_.local()), {});
+  arrivals_.assign(meter_.clock.sent().begin(), meter_.clock.sent().end());
+  const auto bytes = [](int workers) { return workers * static_cast<int64_t>(sizeof(topology::Incoming)); };
   for (std::size_t i = 0; i < phase.neighbours().size(); ++i) {
     const int rank = phase.neighbours()[i], first = placement_.first_of(rank), last = placement_.first_of(rank + 1);
     on_host_.sends.push_back(
@@ -254,35 +255,22 @@ void Exchange::add_arrival_times(const PhasePlan& phase) {
 
 /// Computes virtual arrival times. Senders with only local receivers are timed separately, because they may compute until end().
 void Exchange::time_messages(bool with_remote_receivers) {
-  if (with_remote_receivers) arrivals_.assign(static_cast<std::size_t>(placement_.workers()), 0);
-  std::vector<std::pair<int, int64_t>> messages;  // receiver, bytes
+  std::vector<topology::Outgoing> messages;
   for (int from = placement_.first(); from < placement_.last(); ++from) {
     if (crosses(phase_, from) != with_remote_receivers) continue;
     messages.clear();
     for (const int handle : active_channels_) {
       const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
       for (const int to : channel.plan->graph->out(from))
-        messages.emplace_back(to, sent(channel, from, to).count * channel.spec.element_bytes);
+        messages.push_back({to, static_cast<double>(sent(channel, from, to).count * channel.spec.element_bytes)});
     }
-    std::ranges::sort(messages);
-    for (std::size_t i = 0; i < messages.size();) {
-      const int to = messages[i].first;
-      int64_t bytes = 0;
-      for (; i < messages.size() && messages[i].first == to; ++i) bytes += messages[i].second;
-      double& arrival = arrivals_[static_cast<std::size_t>(to)];
-      if (bytes > 0) arrival = std::max(arrival, meter_.clock.send(from, to, bytes));
-    }
+    meter_.clock.send(from, messages);
   }
 }
 
 void Exchange::advance_clocks() {
   time_messages(/*with_remote_receivers=*/false);
-  for (int to = placement_.first(); to < placement_.last(); ++to) {
-    meter_.clock.wait_until(to, arrivals_[static_cast<std::size_t>(to)]);
-    for (std::size_t at = static_cast<std::size_t>(to - placement_.first()); at < remote_arrivals_.size();
-         at += static_cast<std::size_t>(placement_.local()))
-      meter_.clock.wait_until(to, remote_arrivals_[at]);
-  }
+  meter_.clock.end_round(remote_arrivals_);
 }
 
 void Exchange::progress() {
@@ -369,6 +357,10 @@ bool Exchange::loses(int from, int to, int lane, int64_t round) const {
   Random random(loss_seed_, stream, static_cast<uint32_t>(round), Purpose::fault);
   for (int before = 0; before < lane; ++before) random.uniform();  // a draw for each lane
   return random.uniform() < loss_probability_;
+}
+
+bool Exchange::has_fixed_lengths() const {
+  return std::ranges::all_of(channels_, [](const ChannelState& channel) { return channel.spec.fixed_length; });
 }
 
 int64_t Exchange::buffer_bytes() const {

@@ -128,6 +128,7 @@ class Exchange {
   const topology::Topology& topology() const { return topology_; }
   Meter& meter() { return meter_; }
   StateTable& state() { return state_; }  ///< schemes declare their persistent state here
+  bool has_fixed_lengths() const;         ///< on all channels so far
   int64_t buffer_bytes() const;           ///< receive buffers of this rank
 
  private:
@@ -180,13 +181,13 @@ class Exchange {
   std::vector<ChannelState> channels_;
   Meter& meter_;
   StateTable& state_;
-  int rounds_;                           // state handle
-  std::vector<int> active_channels_;     // non-empty between begin() and end()
-  int64_t phase_ = 0;                    // of the last round
-  bool is_timed_ = false;                // whether the round advances the virtual clock
-  std::vector<double> arrivals_;         // [worker]: virtual arrival time of the last message from this rank
-  std::vector<double> remote_arrivals_;  // [neighbouring rank][local worker]: the same, from other ranks
-  Traffic on_host_, on_device_;          // of the last round
+  int rounds_;                                       // state handle
+  std::vector<int> active_channels_;                 // non-empty between begin() and end()
+  int64_t phase_ = 0;                                // of the last round
+  bool is_timed_ = false;                            // whether the round advances the virtual clock
+  std::vector<topology::Incoming> arrivals_;         // [worker]: what the clock has of its messages from this rank, while in flight
+  std::vector<topology::Incoming> remote_arrivals_;  // [neighbouring rank][local worker]: the same, from other ranks
+  Traffic on_host_, on_device_;                      // of the last round
   bool is_readable_ = true, is_released_ = true;
   double loss_probability_ = 0;
   uint64_t loss_seed_ = 0;

@@ -1,7 +1,6 @@
 #include "comm/exchange/virtual_clock.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace skewbench::exchange {
 
@@ -9,11 +8,13 @@ void VirtualClock::start(StateTable& state, const Placement& placement, const Sp
   speeds_ = &speeds;
   state_ = &state;
   times_ = state.declare_worker("virtual_clock", ScalarType::f64, 2, Location::host);
-  ring_bandwidth_ = std::numeric_limits<double>::infinity();
-  for (int i = 0, n = placement.workers(); i < n; ++i) {
-    ring_latency_ = std::max(ring_latency_, speeds.latency(i, (i + 1) % n));
-    ring_bandwidth_ = std::min(ring_bandwidth_, speeds.bandwidth(i, (i + 1) % n));
-  }
+  sent_.resize(static_cast<std::size_t>(placement.workers()));
+}
+
+double VirtualClock::latest() const {
+  double latest = 0;
+  for (int i = state_->first(); i < state_->last(); ++i) latest = std::max(latest, now(i));
+  return latest;
 }
 
 void VirtualClock::wait_until(int worker, double seconds) {
@@ -21,22 +22,45 @@ void VirtualClock::wait_until(int worker, double seconds) {
 }
 
 void VirtualClock::compute(int worker, double samples) {
-  if (runs()) times(worker)[0] += samples * speeds_->sample_time(worker);
+  if (events_) events_->push_back([=](VirtualClock& clock, const Communicator&) { clock.compute(worker, samples); });
+  if (runs()) times(worker)[0] += samples * speeds_->sample_time(worker) * speeds_->network.slowdown(worker);
 }
 
-double VirtualClock::send(int from, int to, int64_t bytes) {
+void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
+  if (events_) events_->push_back([from, messages](VirtualClock& clock, const Communicator&) mutable { clock.send(from, messages); });
   double& left = times(from)[1];
-  left = std::max(left, now(from)) + speeds_->latency(from, to) + static_cast<double>(bytes) / speeds_->bandwidth(from, to);
-  return left;
+  left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
 }
 
-void VirtualClock::run_ring_rounds(const Communicator& communicator, int64_t rounds, double bytes) {
+void VirtualClock::end_round(std::span<const topology::Incoming> remote) {
+  if (events_) events_->push_back([](VirtualClock& clock, const Communicator&) { clock.end_round(); });
+  const auto local = static_cast<std::size_t>(state_->last() - state_->first());
+  for (int to = state_->first(); to < state_->last(); ++to) {
+    topology::Incoming incoming = sent_[static_cast<std::size_t>(to)];
+    for (auto at = static_cast<std::size_t>(to - state_->first()); at < remote.size(); at += local) incoming.merge(remote[at]);
+    wait_until(to, incoming.due(speeds_->network.downlink(to)));
+  }
+  std::ranges::fill(sent_, topology::Incoming{});
+}
+
+const topology::TimedRoute& VirtualClock::route_of(topology::Collective collective, double bytes) {
+  const std::pair key{collective, bytes};
+  const auto workers = static_cast<int>(sent_.size());
+  if (!routes_.contains(key)) routes_[key] = topology::time_collective(speeds_->network, workers, collective, bytes, speeds_->route);
+  return routes_[key];
+}
+
+void VirtualClock::run_collective(const Communicator& communicator, topology::Collective collective, double bytes) {
   if (!runs()) return;
-  double last = 0;
-  for (int i = state_->first(); i < state_->last(); ++i) last = std::max(last, now(i));
+  if (events_) events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_collective(all, collective, bytes); });
+  double last = latest();
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &last, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
-  const double end = last + static_cast<double>(rounds) * (ring_latency_ + bytes / ring_bandwidth_);
+  const double end = last + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
+}
+
+void VirtualClock::repeat(const Communicator& communicator, const std::vector<Event>& events) {
+  for (const Event& event : events) event(*this, communicator);
 }
 
 }  // namespace skewbench::exchange

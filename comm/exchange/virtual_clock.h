@@ -1,28 +1,27 @@
 // Simulated time of each worker, based on the machine and link speeds of the case. It allows time comparisons without the hardware.
 // Algorithms base their timing decisions on it, so results are the same on every machine.
 //
-//   computation  takes samples x seconds per sample. Updates and vector sums take no time.
-//   messages     leave a worker one at a time, by ascending receiver, while it keeps computing. Each takes latency + bytes / bandwidth.
-//                All bytes for one receiver in a round form one message. Empty messages are free.
-//   a round      ends for a worker when it has finished computing and all its incoming messages are due, including lost ones.
-//   all-reduce   starts when the last worker is ready. It takes 2 (n-1) ring rounds with 1/n of the vector each, at the speed of the
-//                slowest link between workers i and i + 1.
+// A computation takes samples x seconds per sample. Updates, codecs and vector sums take no time. Messages, lost ones included, take the
+// time that comm/topology/timing.h gives them.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/placement.h"
+#include "comm/topology/timing.h"
 #include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
 
 namespace skewbench::exchange {
 
-/// The simulated machine and link speeds of a case.
+/// The simulated machines and links of a case.
 struct Speeds {
-  SpreadValues sample_time;  ///< seconds for a sample's gradient, by worker
-  SpreadValues latency;      ///< seconds, by sender and receiver
-  SpreadValues bandwidth;    ///< bytes per second, by sender and receiver
+  SpreadValues sample_time;  ///< seconds for a sample's gradient, by worker, before the slowdown of its site
+  topology::Network network;
+  topology::Route route{};  ///< of collectives
 };
 
 /// The clocks of the local workers. They stay at 0 until start().
@@ -33,21 +32,37 @@ class VirtualClock {
   bool runs() const { return speeds_ != nullptr; }
 
   double now(int worker) const { return runs() ? times(worker)[0] : 0; }  ///< seconds
+  double latest() const;                                                  ///< of the local workers
   void wait_until(int worker, double seconds);
   void compute(int worker, double samples);
 
-  // Sends a message and returns its arrival time.
-  double send(int from, int to, int64_t bytes);
-  /// Collective. Waits for the last worker, then adds the time of `rounds` rounds on a ring of all workers.
-  void run_ring_rounds(const Communicator& communicator, int64_t rounds, double bytes);
+  /// Sends a local worker's messages of a round.
+  void send(int from, std::vector<topology::Outgoing>& messages);
+  /// [worker]: the summary of what this rank has sent to it in this round. The ranks exchange these.
+  std::span<topology::Incoming> sent() { return sent_; }
+  /// Lets the local workers wait for their messages. `remote` has their summaries from other ranks, as [rank][local worker].
+  void end_round(std::span<const topology::Incoming> remote = {});
+
+  /// Collective. Waits for the last worker, then adds the time of the collective.
+  void run_collective(const Communicator& communicator, topology::Collective collective, double bytes);
+  /// Returns the route that such a collective takes, and its time. The clock must run.
+  const topology::TimedRoute& route_of(topology::Collective collective, double bytes);
+
+  /// A call of compute(), send(), end_round() or run_collective() on a single rank.
+  using Event = std::function<void(VirtualClock&, const Communicator&)>;
+  /// Appends those calls to `events` from now on, so that a clock with other speeds can repeat them. Null ends that.
+  void record_into(std::vector<Event>* events) { events_ = events; }
+  void repeat(const Communicator& communicator, const std::vector<Event>& events);
 
  private:
-  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, end of the last send}
+  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, when its last bytes have left}
 
   const Speeds* speeds_ = nullptr;
   StateTable* state_ = nullptr;
   int times_ = 0;  // state handle
-  double ring_latency_ = 0, ring_bandwidth_ = 0;
+  std::vector<topology::Incoming> sent_;
+  std::vector<Event>* events_ = nullptr;
+  std::map<std::pair<topology::Collective, double>, topology::TimedRoute> routes_;  // by bytes
 };
 
 }  // namespace skewbench::exchange

@@ -21,8 +21,7 @@ Speeds example_speeds() {
     return SpreadValues("a speed", text, limits, kWorkers, kSeed, purpose);
   };
   return {.sample_time = values("1,1,1,10,1", {0, 100}, Purpose::sample_time),
-          .latency = values("uniform:0.5:3", {0, 100}, Purpose::latency),
-          .bandwidth = values("normal:10:4", {2, 1e9}, Purpose::bandwidth)};
+          .network = {values("uniform:0.5:3", {0, 100}, Purpose::latency), values("normal:10:4", {2, 1e9}, Purpose::bandwidth)}};
 }
 
 struct World : TestWorld {
@@ -57,15 +56,22 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
       world.exchange.overlap(step, prepare, [&] { world.exchange.begin(step, channels); }, [&] { world.exchange.end(); });
 
       for (int i = 0; i < kWorkers; ++i) now[static_cast<std::size_t>(i)] += static_cast<double>(samples_of(i, step)) * (i == 3 ? 10 : 1);
+      const topology::Graph& graph = world.topology.graph(step);
+      const topology::Network& network = world.speeds.network;
+      const auto bytes = [&](int from) { return static_cast<double>(length_of(from, step) + (has_fixed ? 24 : 0)); };
       std::vector<double> next = now;
       for (int from = 0; from < kWorkers; ++from) {
+        if (bytes(from) == 0) continue;
         double& end = left[static_cast<std::size_t>(from)];
-        const int64_t bytes = length_of(from, step) + (has_fixed ? 24 : 0);
-        if (bytes == 0) continue;
-        for (const int to : world.topology.graph(step).out(from)) {
-          end = std::max(end, now[static_cast<std::size_t>(from)]) + world.speeds.latency(from, to) +
-                static_cast<double>(bytes) / world.speeds.bandwidth(from, to);
-          next[static_cast<std::size_t>(to)] = std::max(next[static_cast<std::size_t>(to)], end);
+        const double start = std::max(end, now[static_cast<std::size_t>(from)]);
+        for (const int to : graph.out(from)) {
+          double received = 0;
+          for (const int sender : graph.in(to)) received += bytes(sender);
+          const double sent = bytes(from) * static_cast<double>(graph.out(from).size());
+          const double sending = std::max(bytes(from) / network.link(from, to).bandwidth, sent / network.uplink(from));
+          const double arrival = start + network.link(from, to).latency + std::max(sending, received / network.downlink(to));
+          next[static_cast<std::size_t>(to)] = std::max(next[static_cast<std::size_t>(to)], arrival);
+          end = std::max(end, start + sending);
         }
       }
       now = next;
@@ -74,16 +80,12 @@ TEST(VirtualClock, ARoundEndsAfterComputationAndAllArrivals) {
   }
 }
 
-TEST(VirtualClock, RingRoundsFollowTheSlowestWorkerAndLink) {
+TEST(VirtualClock, ACollectiveStartsWithTheLastWorker) {
   World world("complete");
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.compute(i, 2);
-  world.meter.clock.run_ring_rounds(*test_communicator(), 8, 40);
-  double latency = 0, bandwidth = 1e9;
-  for (int i = 0; i < kWorkers; ++i) {
-    latency = std::max(latency, world.speeds.latency(i, (i + 1) % kWorkers));
-    bandwidth = std::min(bandwidth, world.speeds.bandwidth(i, (i + 1) % kWorkers));
-  }
-  for (const double time : world.times()) EXPECT_DOUBLE_EQ(time, 20 + 8 * (latency + 40 / bandwidth));
+  world.meter.clock.run_collective(*test_communicator(), topology::Collective::mean, 40);
+  const double seconds = topology::time_collective(world.speeds.network, kWorkers, topology::Collective::mean, 40).seconds;
+  EXPECT_EQ(world.times(), std::vector(kWorkers, 20 + seconds));
 }
 
 }  // namespace

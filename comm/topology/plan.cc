@@ -4,6 +4,8 @@
 #include <cmath>
 #include <limits>
 
+#include "comm/topology/timing.h"
+
 namespace skewbench::topology {
 
 namespace {
@@ -18,39 +20,45 @@ std::optional<std::vector<Circulant>> as_circulants(const Outline& topology) {
   return graphs;
 }
 
+/// Returns the vectors that each worker sends, or receives, in a phase. A single entry stands for all workers.
+std::vector<double> vectors_in_phase(const Outline& topology, size_t phase, bool are_sent) {
+  const auto lanes = static_cast<size_t>(topology.lanes);
+  std::vector<double> vectors(1);
+  for (const auto& lane : std::span(topology.graphs).subspan(phase * lanes, lanes)) {
+    if (const Circulant* circulant = std::get_if<Circulant>(&lane)) {
+      vectors[0] += static_cast<double>(circulant->receivers.size()) / topology.lanes;
+      continue;
+    }
+    const Graph& graph = std::get<Graph>(lane);
+    vectors.resize(static_cast<size_t>(graph.workers()));
+    for (int i = 0; i < graph.workers(); ++i)
+      vectors[static_cast<size_t>(i)] += static_cast<double>((are_sent ? graph.out(i) : graph.in(i)).size()) / topology.lanes;
+  }
+  return vectors;
+}
+
+size_t period_of(const Outline& topology) { return topology.graphs.size() / static_cast<size_t>(topology.lanes); }
+
 }  // namespace
 
-std::vector<Traffic> traffic(const Outline& topology, double vector_bytes) {
-  if (const auto graphs = as_circulants(topology)) {
-    double messages = 0;
-    for (const Circulant& graph : *graphs) messages += static_cast<double>(graph.receivers.size()) / static_cast<double>(graphs->size());
-    return {{messages, messages * vector_bytes}};
+std::vector<double> bytes_sent(const Outline& topology, double vector_bytes) {
+  std::vector<double> bytes;
+  for (size_t phase = 0; phase < period_of(topology); ++phase) {
+    const std::vector<double> vectors = vectors_in_phase(topology, phase, /*are_sent=*/true);
+    bytes.resize(vectors.size());
+    for (size_t i = 0; i < vectors.size(); ++i) bytes[i] += vectors[i] * vector_bytes / static_cast<double>(period_of(topology));
   }
-  std::vector<Traffic> sent(static_cast<size_t>(std::get<Graph>(topology.graphs[0]).workers()));
-  std::vector<int> receivers;
-  const size_t lanes = static_cast<size_t>(topology.lanes), period = topology.graphs.size() / lanes;
-  for (size_t worker = 0; worker < sent.size(); ++worker)
-    for (size_t phase = 0; phase < period; ++phase) {
-      receivers.clear();
-      for (const auto& graph : std::span(topology.graphs).subspan(phase * lanes, lanes)) {
-        const auto more = std::get<Graph>(graph).out(static_cast<int>(worker));
-        receivers.insert(receivers.end(), more.begin(), more.end());
-      }
-      sent[worker].bytes += static_cast<double>(receivers.size()) * vector_bytes / static_cast<double>(lanes * period);
-      std::ranges::sort(receivers);
-      const auto distinct = std::unique(receivers.begin(), receivers.end()) - receivers.begin();
-      sent[worker].messages += static_cast<double>(distinct) / static_cast<double>(period);
-    }
-  return sent;
+  return bytes;
 }
 
-Traffic ring_all_reduce(int workers, double vector_bytes) {
-  const double others = workers - 1;
-  return {2 * others, 2 * others / workers * vector_bytes};
-}
-
-Traffic shortest_all_reduce(int workers, double vector_bytes) {
-  return {2 * std::ceil(std::log2(workers)), ring_all_reduce(workers, vector_bytes).bytes};
+double exchange_seconds(const Outline& topology, double vector_bytes, Link link) {
+  double seconds = 0;
+  for (size_t phase = 0; phase < period_of(topology); ++phase) {
+    const double sent = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/true));
+    const double received = std::ranges::max(vectors_in_phase(topology, phase, /*are_sent=*/false));
+    if (sent > 0) seconds += message_seconds(Network(link), 0, 1, /*bytes=*/0, sent * vector_bytes, received * vector_bytes);
+  }
+  return seconds / static_cast<double>(period_of(topology));
 }
 
 std::optional<int> tree_diameter(const Outline& topology) {

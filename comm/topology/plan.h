@@ -1,32 +1,20 @@
-// A cost model that predicts the exchange time per step and the number of steps to consensus, for any number of workers.
-//
-// It is the model of comm/exchange/virtual_clock.h with identical links. A worker sends one message per receiver and step, one at a time.
-// Each takes latency + bytes / bandwidth. Computation takes no time.
+// Predicts the bytes and time of a step and the number of steps to consensus, for any number of workers, without listing their edges.
 #pragma once
 
 #include <optional>
 #include <string>
 
 #include "comm/topology/families.h"
+#include "comm/topology/network.h"
 
 namespace skewbench::topology {
 
-struct Traffic {
-  double messages = 0, bytes = 0;
-};
+/// Returns the bytes that each worker sends per step, averaged over a period. Returns a single entry if all workers send the same.
+std::vector<double> bytes_sent(const Outline& topology, double vector_bytes);
 
-/// Returns each worker's traffic per step, averaged over a period. Returns a single entry if all workers send the same.
-std::vector<Traffic> traffic(const Outline& topology, double vector_bytes);
-
-struct Links {
-  double latency;    ///< seconds
-  double bandwidth;  ///< bytes per second
-  double seconds(const Traffic& sent) const { return sent.messages * latency + sent.bytes / bandwidth; }
-};
-
-/// Traffic per worker of a reduce-scatter and all-gather, on a ring or with the minimum number of messages.
-Traffic ring_all_reduce(int workers, double vector_bytes);
-Traffic shortest_all_reduce(int workers, double vector_bytes);
+/// The step_seconds() of timing.h without computation, if all links, uplinks and downlinks are alike. Every phase then takes the latency
+/// and the bytes of its busiest worker. Where the busiest workers do not wait for each other, this is an upper bound.
+double exchange_seconds(const Outline& topology, double vector_bytes, Link link);
 
 /// Returns the largest diameter over the lanes if all are trees. RelaySum reaches the mean after that many steps.
 std::optional<int> tree_diameter(const Outline& topology);

@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 #include <optional>
 #include <vector>
 
 #include "comm/topology/plan.h"
+#include "comm/topology/timing.h"
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
 #include "kernels/base/names.h"
@@ -23,7 +25,7 @@ class BenchFile {
  public:
   explicit BenchFile(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
 
-  Links links() const { return {fact("latency_s"), fact("bandwidth_limit")}; }
+  Link links() const { return {fact("latency_s"), fact("bandwidth_limit")}; }
 
   double fact(const char* name) const {
     const std::string text = hdf5::read_text(file_, name).value_or("");
@@ -60,22 +62,18 @@ class BenchFile {
 
 struct Row {
   std::string name;
-  std::vector<Traffic> sent;  ///< per worker, or one entry for all
-  double steps;               ///< to consensus
+  std::vector<double> sent;  ///< bytes per worker, or one entry for all
+  double seconds;            ///< of a step
+  double steps;              ///< to consensus
   std::string reason;
 };
 
-void print_rows(const char* scheme, const char* reason, const std::vector<Row>& rows, const Links& links) {
+void print_rows(const char* scheme, const char* reason, const std::vector<Row>& rows) {
   if (rows.empty()) return;
-  fmt::print("#\n# {:<19}{:>8}{:>9}{:>10}{:>21}\n", "", "a worker", "busiest", "a step's", "until consensus");
-  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sends", "sends", "exchange", "steps", "time", reason);
-  for (const auto& [name, sent, steps, why] : rows) {
-    double mean = 0, seconds = 0, most = 0;
-    for (const Traffic& each : sent) {
-      mean += each.bytes / static_cast<double>(sent.size());
-      most = std::max(most, each.bytes);
-      seconds = std::max(seconds, links.seconds(each));
-    }
+  fmt::print("#\n# {:<19}{:>8}{:>9}{:>10}{:>21}\n", "", "a worker", "busiest", "a step", "until consensus");
+  fmt::print("# {:<19}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", scheme, "sends", "sends", "takes", "steps", "time", reason);
+  for (const auto& [name, sent, seconds, steps, why] : rows) {
+    const double mean = std::reduce(sent.begin(), sent.end()) / static_cast<double>(sent.size()), most = std::ranges::max(sent);
     const std::string open = std::isnan(steps) ? "?" : std::isinf(steps) ? "never" : "";
     fmt::print("{:<21}{:>8}{:>9}{:>10}{:>10}{:>11}{:>11}\n", name, quantity_text(mean, kSizes), quantity_text(most, kSizes),
                quantity_text(seconds, kTimes), open.empty() ? fmt::format("{:.{}g}", steps, steps < 1e6 ? 6 : 3) : open,
@@ -92,38 +90,86 @@ std::optional<Outline> outline_if_any(const std::string& name, int workers) {
   }
 }
 
-/// Returns the time of the slowest rank. The workers of a rank send one after the other.
-double slowest_rank(const std::vector<Traffic>& sent, int workers, int ranks, const Links& links) {
-  double slowest = 0;
+/// Returns the bytes of the busiest rank, whose workers share its link.
+double busiest_rank(const std::vector<double>& sent, int workers, int ranks) {
+  double most = 0;
   for (int rank = 0, worker = 0; rank < ranks; ++rank) {
     const int last = worker + workers / ranks + (rank < workers % ranks);
-    double seconds = 0;
-    for (; worker < last; ++worker) seconds += links.seconds(sent.size() == 1 ? sent[0] : sent[static_cast<size_t>(worker)]);
-    slowest = std::max(slowest, seconds);
+    double bytes = 0;
+    for (; worker < last; ++worker) bytes += sent.size() == 1 ? sent[0] : sent[static_cast<size_t>(worker)];
+    most = std::max(most, bytes);
   }
-  return slowest;
+  return most;
+}
+
+/// The network and the work of a step that --compare asks about.
+struct Question {
+  Network network;
+  int workers;
+  double bytes, compute;
+  std::string links;  ///< for the heading
+
+  double seconds_of(const std::string& name, const Outline& topology) const {
+    if (network.is_uniform()) return compute * network.slowdown(0) + exchange_seconds(topology, bytes, alike_links());
+    return step_seconds(network, make_topology(name, workers), bytes, compute);
+  }
+
+  Link alike_links() const {
+    const Link link = network.link(0, 1);
+    return {link.latency, std::min({link.bandwidth, network.uplink(0), network.downlink(0)})};
+  }
+
+  Row mean_by(const Route& allowed) const {
+    double slowdown = 0;
+    for (int i = 0; i < workers; ++i) slowdown = std::max(slowdown, network.slowdown(i));
+    const auto [route, seconds] = time_collective(network, workers, Collective::mean, bytes, allowed);
+    const double others = workers - 1;
+    std::vector<double> sent = {2 * others / workers * bytes};
+    if (route.kind == Route::Kind::hub) sent.assign(static_cast<size_t>(workers), bytes), sent[0] = others * bytes;
+    const double rounds = route.kind == Route::Kind::ring ? others : route.kind == Route::Kind::tree ? std::ceil(std::log2(workers)) : 1;
+    return {"by " + route.name(), sent, compute * slowdown + seconds, 1, fmt::format("{}", 2 * rounds)};
+  }
+};
+
+Question read_question(const PlanOptions& options) {
+  constexpr int kMost = 10'000'000;  // the edges of such a tree take 2 GB
+  constexpr int kMostOnSites = 512;  // their steps are simulated one by one
+  const int workers = options.workers;
+  const bool has_links = !options.from.empty() || !options.network.empty();
+  std::string needed;
+  if (workers == 0) needed += " --workers 16";
+  if (options.latency.empty() && !has_links) needed += " --latency 25us";
+  if (options.bandwidth.empty() && !has_links) needed += " --bandwidth 10GB/s";
+  if (options.model.empty()) needed += " --model 40MB";
+  REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
+  REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
+  Question question{
+      {}, workers, parse_quantity(options.model, "--model", kSizes), parse_quantity(options.compute, "--compute", kTimes), ""};
+  if (!options.network.empty()) {
+    question.network = make_network(options.network, workers);
+    question.links = "on " + options.network;
+    REQUIRE(question.network.is_uniform() || workers <= kMostOnSites, "topologies on {} are compared for at most {} workers, not {}",
+            options.network, kMostOnSites, workers);
+    return question;
+  }
+  Link link;
+  if (!options.from.empty()) link = BenchFile(options.from).links();
+  if (options.from.empty() || !options.latency.empty()) link.latency = parse_quantity(options.latency, "--latency", kTimes);
+  if (options.from.empty() || !options.bandwidth.empty()) link.bandwidth = parse_bandwidth(options.bandwidth, "--bandwidth");
+  REQUIRE(link.latency >= 0 && link.bandwidth > 0, "invalid link: latency {} s, bandwidth {} bytes/s", link.latency, link.bandwidth);
+  question.network = Network(link);
+  question.links = fmt::format("links of {} and {}", quantity_text(link.latency, kTimes), quantity_text(link.bandwidth, kSpeeds));
+  return question;
 }
 
 }  // namespace
 
 void print_plans(const std::string& name, const PlanOptions& options) {
-  constexpr int kMost = 10'000'000;  // the edges of such a tree take 2 GB
+  const Question question = read_question(options);
   const int workers = options.workers;
-  std::string needed;
-  if (workers == 0) needed += " --workers 16";
-  if (options.latency.empty() && options.from.empty()) needed += " --latency 25us";
-  if (options.bandwidth.empty() && options.from.empty()) needed += " --bandwidth 10GB/s";
-  if (options.model.empty()) needed += " --model 40MB";
-  REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
-  REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
+  const double bytes = question.bytes;
   REQUIRE(options.accuracy > 0 && options.accuracy < 1, "the accuracy of consensus must be between 0 and 1, not {}", options.accuracy);
-  Links links{};
-  if (!options.from.empty()) links = BenchFile(options.from).links();
-  if (options.from.empty() || !options.latency.empty()) links.latency = parse_quantity(options.latency, "--latency", kTimes);
-  if (options.from.empty() || !options.bandwidth.empty()) links.bandwidth = parse_quantity(options.bandwidth, "--bandwidth", kSpeeds);
-  const double bytes = parse_quantity(options.model, "--model", kSizes);
-  REQUIRE(links.latency >= 0 && links.bandwidth > 0, "invalid link: latency {} s, bandwidth {} bytes/s", links.latency, links.bandwidth);
-
+  const Route hub = parse_route(options.route, workers);
   if (!name.empty()) static_cast<void>(outline(name, workers));  // throws if the named topology is invalid
 
   std::vector<Row> gossip, relay_sum;
@@ -138,49 +184,45 @@ void print_plans(const std::string& name, const PlanOptions& options) {
       missing += (missing.empty() ? "" : ", ") + family;
       continue;
     }
+    const double seconds = question.seconds_of(is_named ? name : family, *topology);
     if (const auto diameter = tree_diameter(*topology)) {
-      relay_sum.push_back({family, traffic(*topology, bytes), static_cast<double>(*diameter), std::to_string(*diameter)});
+      relay_sum.push_back({family, bytes_sent(*topology, bytes), seconds, static_cast<double>(*diameter), std::to_string(*diameter)});
       continue;
     }
     const Spectrum values = spectrum(*topology, options.weights);
     const double steps = gossip_steps(values, static_cast<int>(topology->graphs.size()), options.accuracy);
-    gossip.push_back({family, traffic(*topology, bytes), steps, std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
+    gossip.push_back(
+        {family, bytes_sent(*topology, bytes), seconds, steps, std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
     if (has_own_weights(family)) notes += fmt::format("# {}: with its own weights\n", is_named ? name : family);
     else if (values.multiplications > 0)
       notes += fmt::format("# {}: the gap is {}resolved by Lanczos's method, its residual is {:.1g}\n", family,
                            std::isnan(steps) ? "not " : "", values.residual);
   }
-  const Traffic ring = ring_all_reduce(workers, bytes), shortest = shortest_all_reduce(workers, bytes);
 
   fmt::print(
-      "# {} workers with {} each, links of {} and {}; 1 MB is 10^6 bytes\n"
-      "# A worker sends one message at a time, each in latency + bytes / bandwidth.\n"
-      "# The busiest worker determines the exchange time of a step.\n"
+      "# {} workers with {} each, {}\n"
+      "# A step is {}one exchange; 1 MB is 10^6 bytes.\n"
       "# Consensus: gossip ({} weights) shrinks the distance from the mean\n"
       "# to {} of its initial value (--accuracy). The other schemes are exact.\n",
-      workers, quantity_text(bytes, kSizes), quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), options.weights,
-      options.accuracy);
-  print_rows("gossip", "gap", gossip, links);
-  print_rows("relay sum", "diameter", relay_sum, links);
-  print_rows(
-      "all-reduce", "messages",
-      {{"on a ring", {ring}, 1, fmt::format("{}", ring.messages)}, {"by halving", {shortest}, 1, fmt::format("{}", shortest.messages)}},
-      links);
+      workers, quantity_text(bytes, kSizes), question.links,
+      question.compute > 0 ? quantity_text(question.compute, kTimes) + " of computation and " : "", options.weights, options.accuracy);
+  print_rows("gossip", "gap", gossip);
+  print_rows("relay sum", "diameter", relay_sum);
+  print_rows("exact mean", "rounds", {question.mean_by({Route::Kind::ring}), question.mean_by({Route::Kind::tree}), question.mean_by(hub)});
   if (!missing.empty()) notes += fmt::format("# unavailable for {} workers: {}\n", workers, missing);
   fmt::print("{}{}", notes.empty() ? "" : "#\n", notes);
 }
 
 void print_measured(const std::string& path) {
   const BenchFile file(path);
-  const Links links = file.links();
+  const Link links = file.links();
   const auto verdict = file.texts("verdict"), name = file.texts("case"), memory = file.texts("memory"), topologies = file.texts("topology"),
              operations = file.texts("operation");
   const auto worker_counts = file.numbers("workers"), ranks = file.numbers("ranks"), bytes = file.numbers("bytes"),
              seconds = file.numbers("t_p50_s"), oversubscribed = file.numbers("oversubscribed");
   fmt::print(
       "# Links of {} and {}, measured between two ranks. Predicted: the\n"
-      "# workers of a rank send one after the other, a message takes latency + bytes /\n"
-      "# bandwidth.\n#\n"
+      "# latency, plus the bytes of the busiest rank's workers over the bandwidth.\n#\n"
       "# {:<50}{:>9}{:>10}{:>7}\n",
       quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), "case", "measured", "predicted", "ratio");
   std::vector<double> ratios;
@@ -191,9 +233,15 @@ void print_measured(const std::string& path) {
     // The model does not cover codecs, the baseline, or a bare exchange, which moves no bytes within a rank.
     if (operation == "exchange" || operation == "overlap") continue;
     if (operation.find(':') != std::string::npos || name.at(k).find("/host/baseline/") != std::string::npos) continue;
-    const auto sent = operation.starts_with("all_reduce") ? std::vector{ring_all_reduce(workers, bytes.at(k))}
-                                                          : traffic(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
-    const double predicted = slowest_rank(sent, workers, static_cast<int>(ranks.at(k)), links);
+    const int rank_count = static_cast<int>(ranks.at(k));
+    double predicted = 0;
+    if (operation.starts_with("all_reduce")) {
+      predicted = time_collective(Network(links), rank_count, Collective::mean, bytes.at(k)).seconds;
+    } else {
+      const auto sent = bytes_sent(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
+      predicted = message_seconds(Network(links), 0, 1, /*bytes=*/0, busiest_rank(sent, workers, rank_count), /*received=*/0);
+    }
+    if (predicted == 0) continue;  // one rank
     ratios.push_back(seconds.at(k) / predicted);
     fmt::print("{:<52}{:>9}{:>10}{:>7.2f}{}\n", name[k], quantity_text(seconds[k], kTimes), quantity_text(predicted, kTimes), ratios.back(),
                oversubscribed.at(k) > 0 ? "*" : "");

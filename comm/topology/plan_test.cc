@@ -8,15 +8,17 @@
 #include <cstdio>
 #include <functional>
 #include <numbers>
+#include <numeric>
 
 #include "comm/topology/plan_table.h"
+#include "comm/topology/timing.h"
 #include "comm/topology/topology_cases.h"
 #include "kernels/base/hdf5_handles.h"
 
 namespace skewbench::topology {
 namespace {
 
-constexpr Links kLinks{25e-6, 10e9};
+constexpr Link kLink{25e-6, 10e9};
 constexpr double kBytes = 40e6;
 
 TEST(Plan, SpectraWithoutEdgesAreThoseOfTheGraphs) {
@@ -40,7 +42,7 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
   for (int n = 1; n <= 40; ++n) {
     for (const std::string& name : names_for(n)) {
       const Topology topology = make_topology(name, n);
-      double edges = 0, longest = 0;
+      double edges = 0;
       int diameter = 0;
       bool is_tree = true;
       for (const Graph& graph : topology.graphs) {
@@ -48,23 +50,12 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
         is_tree &= graph.is_tree();
         diameter = std::max(diameter, graph.diameter().value());
       }
-      for (int i = 0; i < n; ++i) {
-        double seconds = 0;  // worker i's sending time per step
-        for (int j = 0; j < n; ++j) {
-          double vectors = 0;
-          for (const Graph& graph : topology.graphs) vectors += graph.edge_index(i, j) >= 0;
-          if (vectors > 0)
-            seconds += kLinks.latency * (topology.lanes > 1 ? 1 : vectors / topology.period) +
-                       vectors / topology.period / topology.lanes * kBytes / kLinks.bandwidth;
-        }
-        longest = std::max(longest, seconds);
-      }
       const Outline outlined = outline(name, n);
-      const std::vector<Traffic> sent = traffic(outlined, kBytes);
-      double mean = 0, most = 0;
-      for (const Traffic& each : sent) mean += each.bytes / std::ssize(sent), most = std::max(most, kLinks.seconds(each));
-      EXPECT_NEAR(mean, edges / topology.lanes / n * kBytes, 1e-3) << name << " " << n;
-      EXPECT_NEAR(most, longest, 1e-12) << name << " " << n;
+      const std::vector<double> sent = bytes_sent(outlined, kBytes);
+      EXPECT_NEAR(std::reduce(sent.begin(), sent.end()) / std::ssize(sent), edges / topology.lanes / n * kBytes, 1e-3) << name << " " << n;
+      const double simulated = step_seconds(Network(kLink), topology, kBytes, 0), planned = exchange_seconds(outlined, kBytes, kLink);
+      if (name.starts_with("base")) EXPECT_GE(planned, simulated - 1e-12) << name << " " << n;
+      else EXPECT_NEAR(planned, simulated, 1e-12) << name << " " << n;
       const bool is_outlined_as_tree = n > 2 ? is_tree : std::holds_alternative<Graph>(outlined.graphs[0]);
       EXPECT_EQ(tree_diameter(outlined), is_outlined_as_tree ? std::optional(diameter) : std::nullopt) << name << " " << n;
     }
@@ -72,20 +63,13 @@ TEST(Plan, LoadsAndDiametersAreThoseOfTheGraphs) {
 }
 
 TEST(Plan, LinesByHand) {
-  // Two messages of 25 us and 4 ms each. lambda_2 = (1 + 2 cos(2 pi / 16)) / 3 = 0.949253, ln 0.01 / ln lambda_2 = 88.4.
+  // Two messages of 4 ms share the uplink, and their latencies of 25 us overlap.
+  // lambda_2 = (1 + 2 cos(2 pi / 16)) / 3 = 0.949253, ln 0.01 / ln lambda_2 = 88.4.
   const Outline ring = outline("ring", 16);
-  EXPECT_NEAR(kLinks.seconds(traffic(ring, kBytes).at(0)), 8.05e-3, 1e-12);
+  EXPECT_NEAR(exchange_seconds(ring, kBytes, kLink), 8.025e-3, 1e-12);
   EXPECT_EQ(gossip_steps(spectrum(ring, "metropolis"), 1, 0.01), 89);
   // 0 - 1 - {2, 3}
-  const std::vector<Traffic> tree = traffic(outline("binary_tree", 4), kBytes);
-  ASSERT_EQ(tree.size(), 4u);
-  EXPECT_EQ(tree[1].messages, 3);
-  EXPECT_EQ(tree[1].bytes, 120e6);
-  EXPECT_EQ(tree[2].bytes, 40e6);
-  // 10 workers: 18 messages, each a tenth of the vector. Recursive halving needs 4 for the sums and 4 for the results.
-  EXPECT_EQ(ring_all_reduce(10, kBytes).messages, 18);
-  EXPECT_NEAR(ring_all_reduce(10, kBytes).bytes, 72e6, 1e-6);
-  EXPECT_EQ(shortest_all_reduce(10, kBytes).messages, 8);
+  EXPECT_EQ(bytes_sent(outline("binary_tree", 4), kBytes), (std::vector{40e6, 120e6, 40e6, 40e6}));
 }
 
 TEST(Plan, ConsensusInWholePeriodsOrNever) {
@@ -98,14 +82,14 @@ TEST(Plan, ConsensusInWholePeriodsOrNever) {
 
 TEST(Plan, AveragesOverThePhasesOfABaseGraph) {
   const Outline base = outline("base", 3);  // the pairs 0 1, then 1 2, then 0 1
-  EXPECT_DOUBLE_EQ(traffic(base, kBytes).at(0).messages, 2. / 3);
-  EXPECT_DOUBLE_EQ(traffic(base, kBytes).at(2).bytes, kBytes / 3.);
+  EXPECT_DOUBLE_EQ(bytes_sent(base, kBytes).at(0), kBytes * 2 / 3);
+  EXPECT_DOUBLE_EQ(bytes_sent(base, kBytes).at(2), kBytes / 3.);
   EXPECT_EQ(gossip_steps(spectrum(base, "metropolis"), 3, 1e-9), 3);
 }
 
 TEST(Plan, AMillionWorkersWithoutTheirEdges) {
   constexpr int n = 1'000'000;
-  EXPECT_EQ(traffic(outline("complete", n), kBytes).at(0).messages, n - 1);
+  EXPECT_EQ(bytes_sent(outline("complete", n), kBytes).at(0), (n - 1) * kBytes);
   EXPECT_NEAR(spectrum(outline("complete", n), "metropolis").gap(), 1, 1e-9);
   EXPECT_NEAR(spectrum(outline("exponential", n), "metropolis").gap(), 2.0 / 21, 1e-9);  // 20 hops
   const double ring = spectrum(outline("ring", n), "metropolis").gap();
@@ -149,8 +133,8 @@ std::string printed(const std::function<void()>& print) {
 TEST(Plan, TheTableTakesMeasuredLinks) {
   PlanOptions options{.workers = 16, .latency = "", .bandwidth = "", .model = "40MB", .from = write_result("plan_test.h5")};
   const std::string table = printed([&] { print_plans("", options); });
-  EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.05 ms        89     716 ms    0.05075\n"), std::string::npos) << table;
-  EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.4 ms         2     121 ms          2\n"), std::string::npos) << table;
+  EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.03 ms        89     714 ms    0.05075\n"), std::string::npos) << table;
+  EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.0 ms         2     120 ms          2\n"), std::string::npos) << table;
   options.from = "";
   EXPECT_REJECTED(print_plans("", options), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
   EXPECT_REJECTED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
@@ -159,10 +143,10 @@ TEST(Plan, TheTableTakesMeasuredLinks) {
 }
 
 TEST(Plan, ComparesMeasurementsWithPredictions) {
-  // Ring: 2 messages of 4.025 ms from each rank. Star: the first rank has workers 0, 1 and 2, which send 7, 1 and 1 messages of 25 us.
+  // Ring: 25 us, and 2 messages of 4 ms from each rank. Star: 25 us, and a few bytes.
   const std::string table = printed([] { print_measured(write_result("plan_test.h5")); });
-  EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.05 ms   1.50\n"), std::string::npos) << table;
-  EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us    225 us   2.00*\n"), std::string::npos) << table;
+  EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.03 ms   1.50\n"), std::string::npos) << table;
+  EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us   25.0 us  18.00*\n"), std::string::npos) << table;
   EXPECT_REJECTED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 is not a readable HDF5 file");
 }
 

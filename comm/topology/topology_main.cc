@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "comm/topology/families.h"
+#include "comm/topology/network.h"
 #include "comm/topology/plan_table.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
@@ -76,26 +77,39 @@ int main(int argc, char** argv) {
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   std::string name;
   PlanOptions options;
-  bool with_edges = false, with_list = false, with_all = false;
+  bool with_edges = false, with_list = false, with_all = false, with_links = false;
   const auto* name_option = app.add_option("name", name, "Topology; see --list");
   const auto* workers_option = app.add_option("workers,--workers", options.workers, "Number of workers");
   app.add_option("--weights", options.weights, "Rule for the mixing weights; see --list");
   app.add_flag("--edges", with_edges, "Print the edges in the format of file:PATH");
-  app.add_flag("--list", with_list, "List all topologies and mixing weights");
+  app.add_flag("--list", with_list, "List topologies, mixing weights and networks");
   app.add_flag("--compare", with_all, "Predict exchange and consensus time per topology");
   app.add_option("--latency", options.latency, "Message latency, such as 25us");
   app.add_option("--bandwidth", options.bandwidth, "Link bandwidth, such as 10GB/s");
+  app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
+  app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")->needs("--network");
+  app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
+  app.add_option_function<int>(
+      "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); }, "Hub of the exact mean (default: the best worker)");
   app.add_option("--model", options.model, "Model size, such as 40MB");
   app.add_option(
       "--from", options.from,
       "Take latency and bandwidth from a result of\n'skewbench bench comm'. Without --workers,\ncompare its times with the predictions");
   app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
-  for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy"}) app.get_option(option)->needs("--compare");
+  for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy", "--compute", "--hub"})
+    app.get_option(option)->needs("--compare");
+  app.get_option("--from")->excludes("--network");
   CLI11_PARSE(app, argc, argv);
   try {
     if (with_list) {
       for (const Named& each : list_topologies()) fmt::print("{}", two_columns(each.name, each.sentence, 28));
       for (const Named& each : list_weights()) fmt::print("{}", two_columns("--weights " + each.name, each.sentence, 28));
+      for (const Named& each : list_networks()) fmt::print("{}", two_columns("--network " + each.name, each.sentence, 28));
+      return 0;
+    }
+    if (with_links) {
+      REQUIRE(options.workers >= 1 && options.workers <= 2048, "--links needs --workers from 1 to 2048, not {}", options.workers);
+      fmt::print("{}", links_text(make_network(options.network, options.workers), options.workers));
       return 0;
     }
     if (with_all) {
@@ -103,6 +117,7 @@ int main(int argc, char** argv) {
       else print_plans(name, options);
       return 0;
     }
+    REQUIRE(options.network.empty(), "--network {} needs --compare or --links", options.network);
     REQUIRE(*name_option && *workers_option, "give a topology and a number of workers, or --list");
     run(name, options.workers, options.weights, with_edges);
     return 0;

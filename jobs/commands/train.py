@@ -139,7 +139,9 @@ def command(ranks: int | None, dry_run: bool, options: tuple[str, ...]) -> None:
         os.execv(driver(), [driver(), *options])
 
     folder = os.path.relpath(DEFAULT_FOLDER)
-    uses_default_folder = not launch.option_value(options, "--out")
+    if launch.option_value(options, "--time-on"):
+        ranks = ranks or 1
+    uses_default_folder = not launch.option_value(options, "--out") and not launch.option_value(options, "--time-on")
     if uses_default_folder:
         options = ["--out", f"{folder}/", *options]
     if dry_run:

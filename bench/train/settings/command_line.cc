@@ -45,6 +45,8 @@ const OptionGroup kOutput = {
     {{"out", "", "Result file NAME.h5, or a FOLDER/ for it. In a folder its name is TOPOLOGY-ALGORITHM-SKEW-ID.h5.", kCommon},
      {"case", "", "All options as one string, as printed in logs.", kCommon},
      {"variant", "", "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
+     {"time-on", "",
+      "Do not train, but print the virtual time of every evaluation on each of these networks, such as gaia,regions,mine.csv."},
      {"trace", "", "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the case."}}};
 
 const OptionGroup kQueries = {
@@ -137,6 +139,7 @@ std::string list_text() {
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
+  add("network", topology::list_networks());
   add("exchange", exchange::list_transports());
   add("skew", partitions::list_partitioners());
   add("dataset", list_all_datasets());
@@ -213,6 +216,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.out = given["out"];
   line.variant = given["variant"];
   line.trace = given["trace"];
+  if (given.contains("time-on")) line.time_on = split_at(',', given["time-on"]);
   const auto normal = [](const std::string& path) { return (std::filesystem::current_path() / path).lexically_normal(); };
   REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out), "--trace and --out must name different files, not both {}",
           line.out);

@@ -9,6 +9,7 @@ namespace skewbench::train {
 struct CommandLine {
   Options options;  ///< the case, which check_options() validates
   std::string data, out, variant, trace, save_model;
+  std::vector<std::string> time_on;  ///< networks; empty for a training run
   double patience = 0;
   int threads = 1, cuda_streams = 1;
   bool cuda_graph = true;

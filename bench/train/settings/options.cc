@@ -1,6 +1,7 @@
 #include "bench/train/settings/options.h"
 
 #include "bench/train/settings/task_name.h"
+#include "comm/topology/network.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "partitions/value_name.h"
@@ -77,9 +78,15 @@ const std::vector<OptionGroup>& case_options() {
       {"Virtual clock",
        {{"sample-time", "0.001",
          "Compute time per sample in seconds: one value, a comma-separated value per worker, uniform:LOW:HIGH or normal:MEAN:SD."},
+        {"network", "none",
+         "Simulated links between the workers: a name, or FILE.csv. With none, --latency and --bandwidth describe them."},
+        {"mean-route", "fastest", "Way of an exact mean: fastest | ring | tree | hub | hub:WORKER. Changes virtual times only."},
         {"latency", "0.0001",
-         "Seconds per message. Takes the forms of --sample-time (per sender), or n x n values by sender and receiver."},
-        {"bandwidth", "125000000", "Bytes per second of a link. Takes the forms of --latency."},
+         "Seconds until a message begins to arrive. Takes the forms of --sample-time (per sender), or n x n values by sender and "
+         "receiver."},
+        {"bandwidth", "125000000",
+         "Bytes per second of a link, and of a worker's uplink and downlink. Takes the forms of --latency; n x n values have the latter on "
+         "the diagonal."},
         {"stream", "none",
          "Samples that arrive at each worker per second, from 8 to 1024. Workers wait for their batches. Takes the forms of --sample-time, "
          "or the ScaDLES paper's uniform38, uniform300, normal64 or normal256."}}},
@@ -109,7 +116,7 @@ void Options::set(const std::string& name, const std::string& value) {
     fail_unknown("option", name, known);
   }
   const auto task = name == "model" || name == "algorithm" ? parse_task_name(value) : std::nullopt;
-  at->second = task ? task->text() : partitions::one_spelling(value);
+  at->second = task ? task->text() : partitions::one_spelling(name == "network" ? topology::with_file_prefix(value) : value);
 }
 
 }  // namespace skewbench::train

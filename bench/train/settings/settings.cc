@@ -142,6 +142,27 @@ bool reduces_by_library(const Options& options, const ChosenAlgorithm& algorithm
   return true;
 }
 
+/// Returns the machines and links of the virtual clock.
+exchange::Speeds read_speeds(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  const Options &options = settings.options, standard;
+  const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
+    return SpreadValues(std::string("--") + name, options.text(name), limits, settings.workers, settings.hyper.seed, purpose);
+  };
+  exchange::Speeds speeds{spread("sample-time", {0, 1e6}, Purpose::sample_time),
+                          {spread("latency", {0, 1e6}, Purpose::latency), spread("bandwidth", {1, 1e15}, Purpose::bandwidth)},
+                          topology::parse_route(options.text("mean-route"), settings.workers)};
+  REQUIRE(options.text("mean-route") == standard.text("mean-route") || takes_exact_means(settings),
+          "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
+          settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
+  const std::string &name = options.text("network"), &located = settings.located.at("network");
+  if (name == "none") return speeds;
+  for (const char* option : {"latency", "bandwidth"})
+    REQUIRE(options.text(option) == standard.text(option), "--{} {} does not apply to --network {}, which has its own", option,
+            options.text(option), name);
+  if (!located.empty()) speeds.network = topology::make_network(located, settings.workers);
+  return speeds;
+}
+
 void add_warning(Settings& settings, const std::string& warning) { settings.warning += (settings.warning.empty() ? "" : "; ") + warning; }
 
 /// Throws where neither groups nor labels tell which test samples are like a worker's.
@@ -226,6 +247,12 @@ std::map<std::string, std::string> config_of(const Settings& settings) {
   return config;
 }
 
+bool takes_exact_means(const Settings& settings) {
+  const ChosenAlgorithm algorithm = find_algorithm(settings.options.text("algorithm"));
+  const AlgorithmEntry& averaging = algorithm.below ? *algorithm.below : algorithm.entry;
+  return settings.algorithm_file || (averaging.uses_all_reduce && settings.hyper.codec.is_none());
+}
+
 std::string option_that_needs_images(const Settings& settings) {
   const std::string& skew = settings.options.text("skew");
   if (settings.augmentation.any()) return "--augment " + settings.options.text("augment");
@@ -264,7 +291,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
 
   REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
   std::map<std::string, std::string> located;
-  for (const char* name : {"dataset", "topology", "skew", "init"}) {
+  for (const char* name : {"dataset", "topology", "skew", "init", "network"}) {
     partitions::NamedValue value = partitions::name_by_content(options.text(name), data, is_only_named);
     options.set(name, value.name);
     located[name] = std::move(value.located);
@@ -371,12 +398,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
           "--drop {}: {} has no rule for lost messages; these algorithms have one: {}", options.text("drop"), algorithm.entry.name,
           algorithms_with(&AlgorithmEntry::tolerates_message_loss));
-  const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
-    return SpreadValues(std::string("--") + name, options.text(name), limits, workers, settings.hyper.seed, purpose);
-  };
-  settings.speeds = {.sample_time = spread("sample-time", {0, 1e6}, Purpose::sample_time),
-                     .latency = spread("latency", {0, 1e6}, Purpose::latency),
-                     .bandwidth = spread("bandwidth", {1, 1e15}, Purpose::bandwidth)};
+  settings.speeds = read_speeds(settings, algorithm);
   if (options.text("stream") != "none") settings.stream = parse_stream(options.text("stream"), workers, settings.hyper.seed);
   settings.trajectory = options.flag("trajectory");
   if (!objection.empty()) add_warning(settings, objection);

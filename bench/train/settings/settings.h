@@ -64,6 +64,9 @@ Settings check_options(Options options, const std::string& data = "", bool is_on
 /// Returns the `config` group of a result: every option, and `task` if there is one.
 std::map<std::string, std::string> config_of(const Settings& settings);
 
+/// Returns whether the algorithm may average by all-reduce throughout the run.
+bool takes_exact_means(const Settings& settings);
+
 /// Returns an option that reads or changes the samples as images, such as "--augment mirror". Empty if there is none.
 std::string option_that_needs_images(const Settings& settings);
 

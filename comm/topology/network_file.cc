@@ -1,0 +1,160 @@
+// Reads and writes a network as a CSV file:
+//
+//   from,to,latency,bandwidth,slowdown
+//   paris,lima,95ms,300Mbit/s            a link; it serves both directions unless the other one has a row too
+//   lima,*,,1Gbit/s,2.5                  optional: lima's uplink, and how much slower it computes
+//   *,lima,,2Gbit/s                      optional: its downlink. The default of both is its fastest link to another site.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <map>
+
+#include "comm/topology/network.h"
+#include "kernels/base/error.h"
+
+namespace skewbench::topology {
+namespace {
+
+constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8}, {"kbit/s", 1e3 / 8}, {"Mbit/s", 1e6 / 8}, {"Gbit/s", 1e9 / 8}, {"Tbit/s", 1e12 / 8},
+                                {"B/s", 1},        {"KB/s", 1e3},       {"MB/s", 1e6},       {"GB/s", 1e9},       {"TB/s", 1e12}};
+constexpr const char* kAnySite = "*";
+const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
+
+/// Splits a line at commas, without its comment and blanks. A spreadsheet may add quotes and a byte order mark.
+std::vector<std::string> fields_of(std::string line) {
+  if (line.starts_with("\xEF\xBB\xBF")) line.erase(0, 3);
+  line = line.substr(0, line.find('#'));
+  std::erase_if(line, [](char c) { return std::string_view(" \t\r\"").find(c) != std::string_view::npos; });
+  std::vector<std::string> fields(1);
+  for (const char c : line) {
+    if (c == ',') fields.emplace_back();
+    else fields.back() += c;
+  }
+  while (!fields.empty() && fields.back().empty()) fields.pop_back();
+  return fields;
+}
+
+/// The rows of a file. Sites are numbered in the order in which they first appear.
+class LinkRows {
+ public:
+  void add(std::vector<std::string> fields) {
+    REQUIRE(fields.size() <= kLinkColumns.size(), "it has {} values, but there are at most {} columns", fields.size(), kLinkColumns.size());
+    fields.resize(kLinkColumns.size());
+    const std::string &from = fields[0], &to = fields[1], &latency = fields[2], &slowdown = fields[4];
+    REQUIRE(!from.empty() && !to.empty() && (from != kAnySite || to != kAnySite), "it must name two sites, or one and a *");
+    REQUIRE(slowdown.empty() || to == kAnySite, "a slowdown belongs in the row '{},*'", from);
+    const double bandwidth = parse_bandwidth(fields[3], "the bandwidth");
+    const int sender = number_of(from), receiver = number_of(to);
+    const bool is_link = sender != kAny && receiver != kAny;
+    REQUIRE(is_link || latency.empty(), "only a link between two sites has a latency, so omit '{}'", latency);
+    const Link link{is_link ? parse_quantity(latency, "the latency", kTimes) : 0, bandwidth};
+    REQUIRE(rows_.emplace(std::pair{sender, receiver}, link).second, "{},{} has a row already", from, to);
+    if (slowdown.empty()) return;
+    double& factor = sites_[static_cast<std::size_t>(sender)].slowdown = parse_number(slowdown, "the slowdown");
+    REQUIRE(factor > 0, "the slowdown must be positive, not {}", slowdown);
+  }
+
+  /// Returns the sites that the workers occupy.
+  Sites for_workers(int workers) const {
+    REQUIRE(!sites_.empty(), "lists no link");
+    const int all = static_cast<int>(sites_.size()), used = std::min(all, workers);
+    Sites network;
+    for (int from = 0; from < used; ++from) {
+      Site& site = network.sites.emplace_back(sites_[static_cast<std::size_t>(from)]);
+      for (int to = 0; to < used; ++to) {
+        const Link* link = find_link(from, to);
+        const bool is_needed = from != to || from + all < workers;
+        REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
+                from == to ? fmt::format(", which joins two of the {} workers that share its {} sites", workers, all) : "");
+        network.links.push_back(link ? *link : Link{});
+      }
+      site.uplink = own_bandwidth(from, /*is_uplink=*/true);
+      site.downlink = own_bandwidth(from, /*is_uplink=*/false);
+    }
+    return network;
+  }
+
+ private:
+  static constexpr int kAny = -1;
+
+  int number_of(const std::string& name) {
+    if (name == kAnySite) return kAny;
+    const auto [at, is_first] = numbers_.emplace(name, static_cast<int>(sites_.size()));
+    if (is_first) sites_.push_back({name});
+    return at->second;
+  }
+
+  const Link* find_link(int from, int to) const {
+    for (const std::pair<int, int>& key : {std::pair{from, to}, std::pair{to, from}})
+      if (const auto at = rows_.find(key); at != rows_.end()) return &at->second;
+    return nullptr;
+  }
+
+  /// A link within a site counts only if there is no other: between two processes of one host it is much faster than the host's card.
+  double own_bandwidth(int site, bool is_uplink) const {
+    if (const auto at = rows_.find(is_uplink ? std::pair{site, kAny} : std::pair{kAny, site}); at != rows_.end())
+      return at->second.bandwidth;
+    double fastest = 0;
+    for (int other = 0; other < std::ssize(sites_); ++other) {
+      const Link* link = is_uplink ? find_link(site, other) : find_link(other, site);
+      if (link && (other != site || sites_.size() == 1)) fastest = std::max(fastest, link->bandwidth);
+    }
+    return fastest;
+  }
+
+  std::vector<Site> sites_;
+  std::map<std::string, int> numbers_;
+  std::map<std::pair<int, int>, Link> rows_;
+};
+
+}  // namespace
+
+double parse_bandwidth(std::string_view text, std::string_view what) {
+  const double bandwidth = parse_quantity(text, what, kLinkSpeeds);
+  REQUIRE(bandwidth >= 1, "{} must be at least 1B/s, not {}", what, text);
+  return bandwidth;
+}
+
+Sites read_sites(const std::string& path, int workers) {
+  std::ifstream file(path);
+  REQUIRE(file, "the network {} cannot be read: {}", path, std::strerror(errno));
+  LinkRows rows;
+  bool has_header = false;
+  int number = 0;
+  for (std::string line; std::getline(file, line);) {
+    ++number;
+    const std::vector<std::string> fields = fields_of(line);
+    if (fields.empty()) continue;
+    try {
+      const bool is_header = fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);
+      REQUIRE(has_header || is_header, "the first row must be from,to,latency,bandwidth");
+      if (has_header) rows.add(fields);
+      has_header = true;
+    } catch (const Error& error) {
+      fail("{}, line {}: {}", path, number, error.what());
+    }
+  }
+  try {
+    return rows.for_workers(workers);
+  } catch (const Error& error) {
+    fail("{} {}", path, error.what());
+  }
+}
+
+std::string links_text(const Network& network, int workers) {
+  const auto name = [&](int i) { return fmt::format("{}/{}", network.site_name(i), i); };
+  std::string text = "from,to,latency,bandwidth,slowdown\n";
+  for (int i = 0; i < workers; ++i)
+    text += fmt::format("{0},*,,{1}B/s,{2}\n*,{0},,{3}B/s,\n", name(i), network.uplink(i), network.slowdown(i), network.downlink(i));
+  for (int from = 0; from < workers; ++from)
+    for (int to = 0; to < workers; ++to) {
+      const Link link = network.link(from, to);
+      if (from != to) text += fmt::format("{},{},{}s,{}B/s,\n", name(from), name(to), link.latency, link.bandwidth);
+    }
+  return text;
+}
+
+}  // namespace skewbench::topology

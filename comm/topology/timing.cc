@@ -1,0 +1,167 @@
+#include "comm/topology/timing.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+
+#include "kernels/base/error.h"
+
+namespace skewbench::topology {
+namespace {
+
+constexpr int kMostHubs = 256;
+
+/// The time that a message takes beyond its latency.
+double transfer_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
+  return std::max({bytes / network.link(from, to).bandwidth, sent / network.uplink(from), received / network.downlink(to)});
+}
+
+/// Times the routes of one collective.
+struct RouteTimer {
+  const Network& network;
+  int workers;
+  bool is_mean;
+  double bytes;
+
+  /// Workers 0 to distinct() - 1 stand for all.
+  int distinct() const { return network.is_uniform() ? 2 : workers; }
+  double slice() const { return is_mean ? bytes / workers : bytes; }
+
+  double ring() const {
+    double sum = 0, slowest = 0, its_latency = 0;
+    for (int from = 0; from < distinct(); ++from) {
+      const int to = (from + 1) % workers;
+      const double latency = network.link(from, to).latency, transfer = transfer_seconds(network, from, to, slice(), slice(), slice());
+      sum += latency + transfer;
+      if (transfer > slowest) slowest = transfer, its_latency = latency;
+    }
+    const double rounds = (is_mean ? 2. : 1.) * (workers - 1);
+    return std::max(rounds * sum / distinct(), its_latency + rounds * slowest);  // the slowest link must carry all slices
+  }
+
+  double tree() const {
+    double seconds = 0;
+    for (int distance = 1; distance < workers; distance *= 2) {
+      const double part = slice() * std::min(distance, workers - distance);
+      seconds += round_over(distance, part);
+      if (is_mean) seconds += round_over(workers - distance, part);
+    }
+    return seconds;
+  }
+
+  double round_over(int distance, double part) const {
+    double slowest = 0;
+    for (int from = 0; from < distinct(); ++from)
+      slowest = std::max(slowest, message_seconds(network, from, (from + distance) % workers, part, part, part));
+    return slowest;
+  }
+
+  double through(int hub) const {
+    const double others = workers - 1, answer = is_mean ? bytes : others * bytes;
+    double there = 0, back = 0;
+    for (int i = 0; i < distinct(); ++i) {
+      if (i == hub) continue;
+      there = std::max(there, message_seconds(network, i, hub, bytes, bytes, others * bytes));
+      back = std::max(back, message_seconds(network, hub, i, answer, others * answer, answer));
+    }
+    return there + back;
+  }
+};
+
+}  // namespace
+
+double message_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
+  return network.link(from, to).latency + transfer_seconds(network, from, to, bytes, sent, received);
+}
+
+void Incoming::merge(const Incoming& other) {
+  first_bytes = std::max(first_bytes, other.first_bytes);
+  last_bytes = std::max(last_bytes, other.last_bytes);
+  bytes += other.bytes;  // whole numbers, so the order does not matter
+}
+
+double Incoming::due(double downlink) const { return bytes > 0 ? std::max(last_bytes, first_bytes + bytes / downlink) : 0; }
+
+double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming) {
+  std::ranges::sort(messages, {}, &Outgoing::to);
+  double sent = 0, left = start;
+  for (const Outgoing& message : messages) sent += message.bytes;
+  for (std::size_t at = 0; at < messages.size();) {
+    const int to = messages[at].to;
+    double bytes = 0;
+    for (; at < messages.size() && messages[at].to == to; ++at) bytes += messages[at].bytes;
+    if (bytes == 0) continue;
+    const double first_bytes = start + network.link(from, to).latency;
+    const double transfer = transfer_seconds(network, from, to, bytes, sent, /*received=*/0);  // Incoming::due() adds the downlink
+    incoming[static_cast<std::size_t>(to)].merge({first_bytes, first_bytes + transfer, bytes});
+    left = std::max(left, start + transfer);
+  }
+  return left;
+}
+
+double step_seconds(const Network& network, const Topology& topology, double bytes, double compute) {
+  const auto workers = static_cast<std::size_t>(topology.workers);
+  std::vector<double> now(workers), left(workers);
+  std::vector<Outgoing> messages;
+  const auto take_steps = [&](int steps) {
+    for (int step = 0; step < steps; ++step) {
+      std::vector<Incoming> incoming(workers);
+      for (std::size_t i = 0; i < workers; ++i) {
+        const int from = static_cast<int>(i);
+        now[i] += compute * network.slowdown(from);
+        messages.clear();
+        for (int lane = 0; lane < topology.lanes; ++lane)
+          for (const int to : topology.graph(step, lane).out(from)) messages.push_back({to, bytes / topology.lanes});
+        left[i] = send_round(network, from, std::max(now[i], left[i]), messages, incoming);
+      }
+      for (std::size_t i = 0; i < workers; ++i) now[i] = std::max(now[i], incoming[i].due(network.downlink(static_cast<int>(i))));
+    }
+    return std::ranges::max(now);
+  };
+  // On a directed ring the pattern of waiting repeats after a lap, so both parts are whole laps and whole periods.
+  const int lap = topology.graph(0).is_complete() ? 2 : 2 * topology.workers, steps = lap * topology.period * std::max(1, 200 / lap);
+  const double warmed_up = take_steps(steps);
+  return (take_steps(steps) - warmed_up) / steps;
+}
+
+std::string Route::name() const {
+  switch (kind) {
+    case Kind::ring: return "ring";
+    case Kind::tree: return "tree";
+    case Kind::hub: return hub ? fmt::format("hub:{}", *hub) : "hub";
+    default: return "fastest";
+  }
+}
+
+Route parse_route(const std::string& text, int workers) {
+  const NameWithArgument typed = split_argument(text);
+  if (typed.name == "hub" && text != "hub") {
+    const int64_t hub = parse_integer(typed.argument, "the hub");
+    REQUIRE(hub >= 0 && hub < workers, "the hub must be a worker from 0 to {}, not {}", workers - 1, hub);
+    return {Route::Kind::hub, static_cast<int>(hub)};
+  }
+  std::vector<std::string> known;
+  for (const Route::Kind kind : {Route::Kind::fastest, Route::Kind::ring, Route::Kind::tree, Route::Kind::hub})
+    if (known.emplace_back(Route{kind}.name()) == text) return {kind};
+  fail_unknown("--mean-route", text, known);
+}
+
+TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes, const Route& allowed) {
+  using Kind = Route::Kind;
+  if (workers == 1) return {allowed.kind == Kind::fastest ? Route{Kind::ring} : allowed, 0};
+  const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
+  const auto is_allowed = [&](Kind kind) { return allowed.kind == kind || allowed.kind == Kind::fastest; };
+  TimedRoute best{allowed, std::numeric_limits<double>::infinity()};
+  const auto consider = [&](Route route, double seconds) {
+    if (seconds < best.seconds) best = {route, seconds};
+  };
+  if (is_allowed(Kind::ring)) consider({Kind::ring}, timer.ring());
+  if (is_allowed(Kind::tree)) consider({Kind::tree}, timer.tree());
+  if (allowed.hub) consider(allowed, timer.through(*allowed.hub));
+  else if (is_allowed(Kind::hub))
+    for (int hub = 0; hub < std::min(timer.distinct(), kMostHubs); ++hub) consider({Kind::hub, hub}, timer.through(hub));
+  return best;
+}
+
+}  // namespace skewbench::topology

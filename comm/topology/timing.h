@@ -1,0 +1,76 @@
+// How long messages take on a network. The virtual clock of a run and `topology --compare` both use this model.
+//
+//   a message    takes its latency plus the longest of three times: its bytes over the link, all its sender's bytes of the round over
+//                the uplink, and all its receiver's over the downlink (Marfoq et al., NeurIPS 2020). So latencies overlap. All bytes for
+//                one receiver in a round form one message, and an empty one is free.
+//   a sender     computes on while its messages travel. Those of its next round leave when these have left.
+//   a receiver   waits until all its messages of the round are due.
+//   a collective starts when the last worker is ready, and ends for all at once. Route lists the ways in which it can travel.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "comm/topology/network.h"
+#include "comm/topology/topology.h"
+
+namespace skewbench::topology {
+
+/// Returns the time of a message, if its sender sends `sent` bytes in that round, and its receiver receives `received`.
+double message_seconds(const Network& network, int from, int to, double bytes, double sent, double received);
+
+struct Outgoing {
+  int to;
+  double bytes;
+};
+
+/// A summary of one worker's incoming messages in a round. Summaries of different senders can be merged in any order.
+struct Incoming {
+  double first_bytes = 0;  ///< when the last message begins to arrive
+  double last_bytes = 0;   ///< when all would have arrived through a downlink without limit
+  double bytes = 0;
+
+  void merge(const Incoming& other);
+  double due(double downlink) const;  ///< in seconds, like the two times above
+};
+
+/// Sends one worker's messages of a round at the time `start`, and adds them to incoming[receiver]. Several for one receiver are joined.
+/// Returns when they have left.
+double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming);
+
+/// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and then sends a
+/// vector of `bytes` along its edges.
+double step_seconds(const Network& network, const Topology& topology, double bytes, double compute);
+
+/// The way of a collective.
+///   ring  n - 1 rounds from worker i to i + 1, each with one slice of 1/n. A slice passes every link, so a round takes their mean time.
+///   tree  ceil(log2 n) rounds over doubling distances, so that each slice has a binomial tree of its own (Bruck et al. 1997)
+///   hub   one round to a worker, and one back
+/// A mean goes through the rounds of a ring or tree twice: to sum the slices, and to spread them.
+struct Route {
+  enum class Kind { fastest, ring, tree, hub };
+  Kind kind = Kind::fastest;
+  std::optional<int> hub{};  ///< unset: the best of the first 256 workers
+
+  std::string name() const;  ///< "tree" or "hub:3"
+};
+
+/// Parses "fastest", "ring", "tree", "hub" or "hub:WORKER". Throws for anything else.
+Route parse_route(const std::string& text, int workers);
+
+enum class Collective {
+  mean,    ///< of one vector of `bytes` from each worker
+  gather,  ///< every worker gets the `bytes` of every other
+};
+
+struct TimedRoute {
+  Route route;  ///< with its kind and its hub decided
+  double seconds;
+};
+
+/// Returns the fastest route that `allowed` permits.
+TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes, const Route& allowed = {});
+
+}  // namespace skewbench::topology
