@@ -5,7 +5,7 @@
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/python_algorithm.h"
-#include "bench/train/settings/task_name.h"
+#include "bench/train/settings/python_file.h"
 #include "comm/relaysum/relaysum.h"
 
 namespace skewbench::train {
@@ -54,7 +54,7 @@ void register_algorithm(AlgorithmEntry entry) {
 const std::vector<AlgorithmEntry>& algorithm_table() { return table(); }
 
 ChosenAlgorithm find_algorithm(const std::string& text) {
-  if (parse_task_name(text)) return {python_algorithm_entry(), Parameters(text, {}, "")};
+  if (parse_python_file(text)) return {python_algorithm_entry(), Parameters(text, {}, "")};
   const NameWithArgument typed = split_argument(text);
   std::vector<std::string> known;
   for (const AlgorithmEntry& entry : table()) {

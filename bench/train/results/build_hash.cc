@@ -8,7 +8,7 @@
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
-#include "bench/train/settings/task_name.h"
+#include "bench/train/settings/python_file.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::train {
@@ -21,7 +21,7 @@ std::string build_hash(const std::string& algorithm, const std::string& model, c
   for (const Model& other : model_table()) left_out.insert("bench/train/models/" + other.file);
   for (const Model& own : model_table())  // several models may share a file
     if (own.name == model) left_out.erase("bench/train/models/" + own.file);
-  const bool is_python = parse_task_name(model) || parse_task_name(algorithm);
+  const bool is_python = parse_python_file(model) || parse_python_file(algorithm);
   std::istringstream lines(sources);
   std::string counted;
   for (std::string hash, path; lines >> hash >> path;)

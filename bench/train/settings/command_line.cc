@@ -99,8 +99,8 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
 }
 
 /// Points the task or algorithm of a --case to a file in another folder. `option` is the one that names it in the case.
-void relocate(const char* option, const TaskName& given, Options& options) {
-  std::optional<TaskName> name = parse_task_name(options.text(option));
+void relocate(const char* option, const PythonFile& given, Options& options) {
+  std::optional<PythonFile> name = parse_python_file(options.text(option));
   REQUIRE(
       name && std::filesystem::path(given.file).filename() == name->file && (given.arguments.empty() || given.arguments == name->arguments),
       "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
@@ -191,17 +191,17 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   CommandLine line;
   if (given.contains("case")) line.options = from_case_string(given["case"]);
   if (given.contains("task")) {
-    const std::optional<TaskName> task = parse_task_name(given["task"]);
+    const std::optional<PythonFile> task = parse_python_file(given["task"]);
     REQUIRE(task, "--task must be FILE.py[:KEY=VALUE,...], not '{}'", given["task"]);
     REQUIRE(!given.contains("model"), "--model {} does not apply to --task {}, which defines its own", given["model"], task->file);
     if (given.contains("case")) relocate("model", *task, line.options);
     else given["model"] = given["task"];
   }
-  if (given.contains("case") && given.contains("algorithm") && parse_task_name(given["algorithm"])) {
-    relocate("algorithm", *parse_task_name(given["algorithm"]), line.options);
+  if (given.contains("case") && given.contains("algorithm") && parse_python_file(given["algorithm"])) {
+    relocate("algorithm", *parse_python_file(given["algorithm"]), line.options);
     given.erase("algorithm");
   }
-  if (given.contains("model") && parse_task_name(given["model"]))
+  if (given.contains("model") && parse_python_file(given["model"]))
     for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);
   for (const auto& [name, value] : given) {
     if (std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);

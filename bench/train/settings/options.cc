@@ -1,6 +1,6 @@
 #include "bench/train/settings/options.h"
 
-#include "bench/train/settings/task_name.h"
+#include "bench/train/settings/python_file.h"
 #include "comm/topology/network.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
@@ -115,7 +115,7 @@ void Options::set(const std::string& name, const std::string& value) {
     for (const auto& option : values_) known.push_back(option.first);
     fail_unknown("option", name, known);
   }
-  const auto task = name == "model" || name == "algorithm" ? parse_task_name(value) : std::nullopt;
+  const auto task = name == "model" || name == "algorithm" ? parse_python_file(value) : std::nullopt;
   at->second = task ? task->text() : partitions::one_spelling(name == "network" ? topology::with_file_prefix(value) : value);
 }
 

@@ -211,7 +211,7 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
 }
 
 /// Makes `option` name a Python file by its content. Returns the name with the file's path.
-TaskName locate_python_file(TaskName name, const char* option, Options& options, const std::string& data, bool is_only_named) {
+PythonFile locate_python_file(PythonFile name, const char* option, Options& options, const std::string& data, bool is_only_named) {
   const partitions::NamedValue file = partitions::name_by_content("file:" + name.file + name.digits, data, is_only_named);
   options.set(option, std::filesystem::path(split_argument(file.name).argument).filename().string() + name.arguments);
   if (!file.located.empty()) name.file = split_argument(file.located).argument;
@@ -219,7 +219,7 @@ TaskName locate_python_file(TaskName name, const char* option, Options& options,
 }
 
 /// Rejects the options that a PyTorch task decides by itself, and names its file by content. Returns the task with the file's path.
-TaskName read_task(TaskName task, Options& options, const std::string& data, bool is_only_named) {
+PythonFile read_task(PythonFile task, Options& options, const std::string& data, bool is_only_named) {
   const Options standard;
   const std::string dataset = split_argument(options.text("dataset")).name;
   const auto require = [&](bool is_valid, const char* name, const char* reason) {
@@ -265,7 +265,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   for (const auto& [one, other] : {std::pair{"dataset", "model"}, std::pair{"model", "dataset"}})
     for (const char* both : {"quadratics", "pca"})
       if (split_argument(options.text(one)).name == both && options.text(other) == standard.text(other)) options.set(other, both);
-  std::optional<TaskName> task = parse_task_name(options.text("model"));
+  std::optional<PythonFile> task = parse_python_file(options.text("model"));
   REQUIRE(task || options.text("dataset") != kOwn, "--dataset {} requires --task", kOwn);
   if (task) task = read_task(*task, options, data, is_only_named);
   else check_named("model", options.text("model"), list_all_models());
@@ -303,7 +303,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
           "--momentum-kind {} requires --optimizer sgd", options.text("momentum-kind"));
   if (options.number("momentum") == 0) options.set("momentum-kind", standard.text("momentum-kind"));
 
-  std::optional<TaskName> algorithm_file = parse_task_name(options.text("algorithm"));
+  std::optional<PythonFile> algorithm_file = parse_python_file(options.text("algorithm"));
   if (algorithm_file) algorithm_file = locate_python_file(*algorithm_file, "algorithm", options, data, is_only_named);
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   options.set("algorithm", algorithm.parameters.spelling());

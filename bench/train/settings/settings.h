@@ -8,7 +8,7 @@
 #include "bench/train/models/architecture.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"
-#include "bench/train/settings/task_name.h"
+#include "bench/train/settings/python_file.h"
 #include "comm/topology/topology.h"
 #include "kernels/device/queue.h"
 
@@ -23,8 +23,8 @@ struct Settings {
   std::string data;                            ///< the folder of --data, or empty
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
   std::map<std::string, std::string> located;  ///< `dataset`, `topology`, `skew` and `init`, with file paths
-  std::optional<TaskName> task{};              ///< --task, with the path of its file
-  std::optional<TaskName> algorithm_file{};    ///< --algorithm FILE.py, likewise
+  std::optional<PythonFile> task{};            ///< --task, with the path of its file
+  std::optional<PythonFile> algorithm_file{};  ///< --algorithm FILE.py, likewise
   std::string initial_model{};                 ///< the path of --init file:PATH, or empty
   bool is_quadratics = false, has_images = true;
   std::string norm = "group";

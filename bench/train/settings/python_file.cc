@@ -1,4 +1,4 @@
-#include "bench/train/settings/task_name.h"
+#include "bench/train/settings/python_file.h"
 
 #include <algorithm>
 #include <charconv>
@@ -12,7 +12,7 @@ namespace skewbench::train {
 namespace {
 
 /// Normalises a number but keeps its type, because Python distinguishes 1.0 from 1.
-std::string spell_task_value(const std::string& value) {
+std::string spell_python_value(const std::string& value) {
   double number = 0;
   const char* const end = value.data() + value.size();
   if (std::from_chars(value.data(), end, number).ptr != end) {
@@ -27,18 +27,18 @@ std::string spell_task_value(const std::string& value) {
 
 }  // namespace
 
-std::optional<TaskName> parse_task_name(const std::string& model) {
-  const std::size_t suffix = std::min((model + ":").find(".py:"), model.find(".py@"));
-  if (suffix == model.npos) return std::nullopt;
-  const std::size_t end = suffix + 3, colon = model.find(':', end);
-  TaskName name{model.substr(0, end), model.substr(end, colon - end), ""};
-  if (colon == model.npos) return name;
+std::optional<PythonFile> parse_python_file(const std::string& text) {
+  const std::size_t suffix = std::min((text + ":").find(".py:"), text.find(".py@"));
+  if (suffix == text.npos) return std::nullopt;
+  const std::size_t end = suffix + 3, colon = text.find(':', end);
+  PythonFile name{text.substr(0, end), text.substr(end, colon - end), ""};
+  if (colon == text.npos) return name;
   std::map<std::string, std::string> values;
-  for (const std::string& argument : split_at(',', model.substr(colon + 1))) {
+  for (const std::string& argument : split_at(',', text.substr(colon + 1))) {
     const std::size_t equals = argument.find('=');
-    REQUIRE(equals != argument.npos && equals > 0, "{}: '{}' does not have the form KEY=VALUE", model, argument);
+    REQUIRE(equals != argument.npos && equals > 0, "{}: '{}' does not have the form KEY=VALUE", text, argument);
     const std::string key = argument.substr(0, equals);
-    REQUIRE(values.emplace(key, spell_task_value(argument.substr(equals + 1))).second, "{} has {}= twice", model, key);
+    REQUIRE(values.emplace(key, spell_python_value(argument.substr(equals + 1))).second, "{} has {}= twice", text, key);
   }
   for (const auto& [key, value] : values) name.arguments += fmt::format("{}{}={}", name.arguments.empty() ? ':' : ',', key, value);
   return name;

@@ -1,4 +1,4 @@
-// The value of --task, FILE.py[@DIGITS][:KEY=VALUE,...]. A case stores it as its model.
+// The value of --task, or of --algorithm in Python: FILE.py[@DIGITS][:KEY=VALUE,...]. A case stores a task as its model.
 #pragma once
 
 #include <optional>
@@ -9,7 +9,7 @@ namespace skewbench::train {
 /// The value of --norm for every task, and of --dataset for a task that brings its data.
 inline constexpr const char* kOwn = "own";
 
-struct TaskName {
+struct PythonFile {
   std::string file;
   std::string digits;     ///< "@1a2b3c4d", or empty
   std::string arguments;  ///< ":a=1,b=x%2Fy", or empty. Sorted by key, with numbers normalised and slashes escaped.
@@ -17,7 +17,7 @@ struct TaskName {
   std::string text() const { return file + digits + arguments; }
 };
 
-/// Returns nothing unless `model` names a Python file. Throws for malformed or repeated arguments.
-std::optional<TaskName> parse_task_name(const std::string& model);
+/// Returns nothing unless `text` names a Python file. Throws for malformed or repeated arguments.
+std::optional<PythonFile> parse_python_file(const std::string& text);
 
 }  // namespace skewbench::train
