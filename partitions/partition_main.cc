@@ -2,6 +2,7 @@
 //
 //   skewbench data split --skew dirichlet:0.1 --workers 16 --out split.h5 --figure split.svg
 #include <CLI/CLI.hpp>
+#include <fmt/ranges.h>
 
 #include <cerrno>
 #include <cstdio>
@@ -27,7 +28,8 @@ struct Options {
   std::string dataset = "fashion_mnist", data, skew = "iid", out, figure;
   int workers = 16;
   uint64_t seed = 1;
-  bool list = false;
+  int64_t holdout = 0;
+  bool list = false, counts = false;
 };
 
 void describe(CLI::App& app, Options& options) {
@@ -42,6 +44,8 @@ void describe(CLI::App& app, Options& options) {
       });
   app.add_option("--out", options.out, "Partition file to write (HDF5); must not exist");
   app.add_option("--figure", options.figure, "Class histogram to write (SVG); must not exist");
+  app.add_option("--holdout", options.holdout, "Samples held out first, as in `train`")->excludes("--out");
+  app.add_flag("--counts", options.counts, "Print only the class counts, a line per worker");
   app.add_flag("--list", options.list, "List the datasets and partitioners, then exit");
 }
 
@@ -57,6 +61,10 @@ void write_text(const std::string& path, const std::string& text) {
   REQUIRE((std::fclose(file) == 0) && is_written, "{} could not be written completely", path);
 }
 
+void print_counts(const Histogram& histogram) {
+  for (const auto& counts : histogram) fmt::print("{}\n", fmt::join(counts, " "));
+}
+
 void run(const Options& options) {
   if (options.list) return print_list();
   for (const std::string& path : {options.out, options.figure}) {  // fail before doing any work
@@ -66,13 +74,16 @@ void run(const Options& options) {
   const auto [skew_name, skew] = name_by_content(one_spelling(options.skew), options.data);
   REQUIRE(options.out.empty() || !FeatureSkew(skew, options.workers, options.seed).any(),
           "skew '{}' changes images, which a partition file cannot store: pass it to 'skewbench train'", skew_name);
-  const Dataset dataset = load_dataset(located, options.data, options.seed);
-  for (const std::string& warning : data_warnings(dataset)) fmt::print("WARNING: {}\n", warning);
+  REQUIRE(options.holdout >= 0, "--holdout must be at least 0, not {}", options.holdout);
+  Dataset dataset = load_dataset(located, options.data, options.seed);
+  for (const std::string& warning : data_warnings(dataset)) fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
+  if (options.holdout > 0) hold_out(dataset, options.holdout, options.seed);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
   file.partition = make_partition(skew, dataset.train.labels, dataset.classes, options.workers, options.seed, data_name, &dataset);
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);
   const std::string title = fmt::format("{}, {} over {} workers, seed {}", data_name, skew_name, options.workers, options.seed);
-  fmt::print("{}\n{}", title, histogram_text(file.histogram));
+  if (options.counts) print_counts(file.histogram);
+  else fmt::print("{}\n{}", title, histogram_text(file.histogram));
   if (!options.out.empty()) write_partition_file(options.out, file);
   if (!options.figure.empty()) write_text(options.figure, histogram_svg(file.histogram, title));
 }

@@ -79,6 +79,8 @@ def _is_telling(grid: Grid, row: Row, option: str) -> bool:
 def _option_text(option: str, value: str) -> str:
     if option == "norm":
         return "no norm" if value == "none" else f"{value.removesuffix('_norm')} norm"
+    if option == "topology" and value.startswith("stl_fw:"):
+        return value.replace("stl_fw:", "STL-FW of degree ")
     if option == "topology" and not value.startswith("file:"):
         return value.replace("_", " ")
     if option == "codec":

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from skewbench.analysis.sweeps.case import full_name, stated_skew
+from skewbench.analysis.sweeps.case import full_name, stated_skew, stated_topology
 
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
@@ -44,6 +44,8 @@ class Outcome:
         self.options = dict(self.options)
         if "skew" in self.options:  # the seeds of a published split share a column
             self.options["skew"] = stated_skew(self.options)
+        if "topology" in self.options:  # and those of STL-FW a row
+            self.options["topology"] = stated_topology(self.options)
 
     @property
     def name(self) -> str:

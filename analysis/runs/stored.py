@@ -22,7 +22,7 @@ from skewbench import Error, paths
 from skewbench.analysis.runs import results_file
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome
 from skewbench.analysis.runs.results_file import Run
-from skewbench.analysis.sweeps.case import LAUNCH, stated_skew
+from skewbench.analysis.sweeps.case import LAUNCH, stated_skew, stated_topology
 from skewbench.analysis.sweeps.sweep_file import EXAMPLES
 
 FOLDER = paths.WORK / "results/stored"  # add() writes here
@@ -120,6 +120,7 @@ class StoredRun(Run):
         switches = {"true": True, "false": False, "": False}
         options = {name: switches.get(value, value) for name, value in self.config.items() if name not in LAUNCH}
         options["skew"] = stated_skew(self.config)
+        options["topology"] = stated_topology(self.config)
         if ".py@" in options["algorithm"]:
             options["algorithm"] = EXAMPLES + options["algorithm"]
         if "task" in options:  # a result names the file without its folder, and fills in what the task defines

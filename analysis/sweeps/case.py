@@ -28,6 +28,11 @@ def stated_skew(config: dict) -> str:
     return re.sub(rf"^file:(.+)-seed{config.get('seed')}\.h5@\w+$", r"split:\1", config["skew"])
 
 
+def stated_topology(config: dict) -> str:
+    """Returns a case's topology as a sweep file states it: stl_fw:DEGREE in place of the graph file of its split."""
+    return re.sub(rf"^file:stl_fw-(\d+)-seed{config.get('seed')}\.txt@\w+$", r"stl_fw:\1", config["topology"])
+
+
 @dataclass
 class Case:
     """A run that a sweep asks for."""

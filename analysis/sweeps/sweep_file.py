@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import collections
+import hashlib
 import itertools
 import os
 import re
+import uuid
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -245,10 +247,12 @@ def _parse_override(text: str) -> tuple[str, str]:
 
 
 def _driver_options(stated: dict) -> dict:
-    """Drops the launch settings, and turns the names of splits and example tasks into files."""
+    """Drops the launch settings, and turns the names of splits, STL-FW and example tasks into files."""
     options = {name: value for name, value in stated.items() if name not in LAUNCH}
     if str(options.get("skew")).startswith("split:"):
         options["skew"] = f"file:{_split_file(options)}"
+    if str(options.get("topology")).partition(":")[0] == "stl_fw":
+        options["topology"] = f"file:{_stl_fw_file(options)}"
     kind, _, initial_model = str(options.get("init")).partition(":")
     if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(initial_model):  # cases start in WORK
         options["init"] = f"file:{os.path.abspath(initial_model)}"
@@ -275,6 +279,36 @@ def _split_file(options: dict) -> Path:
             published_splits.write(path, name, dataset, workers, seed, options.get("data"))
     except (Error, ValueError, OSError) as error:
         raise Error(f"split:{name} cannot be made: {error}") from None
+    return path
+
+
+def _stl_fw_file(options: dict) -> Path:
+    """Returns the file of the topology "stl_fw:DEGREE" for a case's own split, and writes it if it is missing."""
+    from skewbench.analysis.graphs import edge_list, stl_fw  # other sweeps need no NumPy
+
+    topology = options["topology"]
+    degree = topology.partition(":")[2]
+    if not re.fullmatch("[1-9][0-9]*", degree):
+        raise Error(f"the topology {topology} needs a degree of at least 1, as in stl_fw:3")
+    if "task" in options:
+        raise Error(f"the topology {topology} needs a dataset of the suite, not the task {options['task']}")
+    split = {name: options[name] for name in stl_fw.SPLIT_OPTIONS if name in options}
+    (resolved,) = driver.resolve([split])
+    if isinstance(resolved, Error):
+        raise Error(f"{topology} cannot be made: {resolved}")
+    folder = paths.WORK / "results/splits/graphs" / hashlib.sha256(os.fsencode(resolved.case)).hexdigest()[:16]
+    path = folder / f"stl_fw-{degree}-seed{resolved.config['seed']}.txt"
+    if path.exists():
+        return path
+    with_defaults = {name: resolved.config[name] for name in stl_fw.SPLIT_OPTIONS if name != "data"} | split
+    try:
+        text = edge_list.of_weights(stl_fw.mixing_matrix(stl_fw.class_counts(with_defaults), int(degree)))
+    except Error as error:
+        raise Error(f"{topology} cannot be made for {' '.join(driver.arguments(split))}: {error}") from None
+    folder.mkdir(parents=True, exist_ok=True)
+    partial = path.with_suffix(f".{uuid.uuid4().hex}.partial")  # several jobs may read the sweep at once
+    partial.write_text(text)
+    partial.replace(path)
     return path
 
 

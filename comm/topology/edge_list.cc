@@ -15,6 +15,7 @@ namespace skewbench::topology {
 namespace {
 
 constexpr std::string_view kBlank = " \t";
+constexpr double kWeightTolerance = 1e-9;  // of a row's or a column's sum
 
 std::string_view trimmed(std::string_view text) {
   const size_t first = text.find_first_not_of(kBlank);
@@ -31,57 +32,107 @@ std::optional<int> take_worker_id(std::string_view& text) {
   return static_cast<int>(id);
 }
 
-/// Two ids, separated by blanks or one comma. The empty attributes of NetworkX, "{}", may follow.
-std::optional<Edge> parse_edge(std::string_view text) {
-  const auto take_separator = [&] {
-    const size_t before = text.size();
-    text = trimmed(text);
-    if (text.starts_with(',')) text = trimmed(text.substr(1));
-    return text.size() < before;
-  };
+/// Removes blanks and at most one comma from the front of `text`. Returns whether there were any.
+bool take_separator(std::string_view& text) {
+  const size_t before = text.size();
+  text = trimmed(text);
+  if (text.starts_with(',')) text = trimmed(text.substr(1));
+  return text.size() < before;
+}
+
+struct WeightedEdge {
+  Edge edge;
+  double weight = 0;
+};
+
+/// Two ids, and a weight if the file has weights. Otherwise the empty attributes of NetworkX, "{}", may follow.
+std::optional<WeightedEdge> parse_edge(std::string_view text, bool is_weighted) {
   const std::optional<int> from = take_worker_id(text);
-  if (!from || !take_separator()) return {};
+  if (!from || !take_separator(text)) return {};
   const std::optional<int> to = take_worker_id(text);
-  if (!to || !(text.empty() || (take_separator() && text == "{}"))) return {};
-  return Edge{*from, *to};
+  if (!to) return {};
+  WeightedEdge parsed{{*from, *to}};
+  if (text.empty() && !is_weighted) return parsed;
+  if (!take_separator(text)) return {};
+  if (!is_weighted) return text == "{}" ? std::optional(parsed) : std::nullopt;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), parsed.weight);
+  if (error != std::errc() || end != text.data() + text.size()) return {};
+  return parsed;
+}
+
+const char* hint_for_line(std::string_view text, bool is_weighted) {
+  if (text.ends_with('}') && !text.ends_with("{}")) return "; edge attributes are not supported (NetworkX omits them with data=False)";
+  if (!is_weighted && parse_edge(text, /*is_weighted=*/true)) return "; a file with mixing weights begins with the line 'weighted'";
+  return "";
+}
+
+/// Completes the weights of the edges by what each worker keeps of its own vector. Throws unless the result is doubly stochastic.
+MixingMatrix with_own_shares(const Graph& graph, const std::map<Edge, double>& weight_of, const std::string& path) {
+  MixingMatrix matrix;
+  for (int i = 0; i < graph.workers(); ++i) {
+    MixingRow& row = matrix.rows.emplace_back();
+    double received = 0, sent = 0;
+    for (const int from : graph.in(i)) {
+      row.worker.push_back(from);
+      row.weight.push_back(weight_of.at({from, i}));
+      received += row.weight.back();
+    }
+    for (const int to : graph.out(i)) sent += weight_of.at({i, to});
+    REQUIRE(received <= 1 + kWeightTolerance, "edge list '{}': the weights of the edges to worker {} sum to {:.12g}, which is more than 1",
+            path, i, received);
+    REQUIRE(
+        std::fabs(received - sent) <= kWeightTolerance,
+        "edge list '{}' is not doubly stochastic: the weights of the edges to worker {} sum to {:.12g}, and of those from it to {:.12g}",
+        path, i, received, sent);
+    const auto place = std::ranges::lower_bound(row.worker, i) - row.worker.begin();
+    row.worker.insert(row.worker.begin() + place, i);
+    row.weight.insert(row.weight.begin() + place, std::max(0.0, 1 - received));
+  }
+  return matrix;
 }
 
 }  // namespace
 
-Graph read_edge_list(const std::string& path, int workers) {
+EdgeList read_edge_list(const std::string& path, int workers) {
   std::istringstream file(read_text_file(path, "the edge list"));
-  bool is_directed = false, is_first = true;
+  bool is_directed = false, is_weighted = false;
   std::map<Edge, int> line_of;  // an undirected edge is kept as (smaller, larger)
+  std::map<Edge, double> weight_of;
   int highest = -1, number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
     const std::string_view text = trimmed(std::string_view(line).substr(0, line.find('#')));
     if (text.empty()) continue;
-    if (is_first && text == "directed") {
-      is_directed = true;
-      is_first = false;
+    if (line_of.empty() && (text == "directed" || text == "weighted")) {
+      (text == "directed" ? is_directed : is_weighted) = true;
       continue;
     }
-    is_first = false;
-    std::optional<Edge> edge = parse_edge(text);
-    REQUIRE(
-        edge, "edge list '{}', line {}: expected two worker ids, not '{}'{}", path, number, escaped_line(text),
-        text.ends_with('}') && !text.ends_with("{}") ? "; edge attributes are not supported (NetworkX omits them with data=False)" : "");
-    for (const int id : {edge->from, edge->to}) {
+    const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);
+    REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}", path, number, is_weighted ? " and a weight" : "",
+            escaped_line(text), hint_for_line(text, is_weighted));
+    auto [edge, weight] = *parsed;
+    for (const int id : {edge.from, edge.to}) {
       REQUIRE(id >= 0 && id < workers, "edge list '{}', line {}: worker {} is not in 0..{}", path, number, id, workers - 1);
     }
-    REQUIRE(edge->from != edge->to, "edge list '{}', line {}: worker {} cannot be its own neighbour", path, number, edge->from);
-    highest = std::max({highest, edge->from, edge->to});
-    if (!is_directed && edge->from > edge->to) std::swap(edge->from, edge->to);
-    const auto [first, is_added] = line_of.emplace(*edge, number);
+    REQUIRE(edge.from != edge.to, "edge list '{}', line {}: worker {} cannot be its own neighbour{}", path, number, edge.from,
+            is_weighted ? "; it keeps what its edges leave of 1" : "");
+    REQUIRE(!is_weighted || (weight > 0 && weight <= 1), "edge list '{}', line {}: a weight must be above 0 and at most 1, not {}", path,
+            number, weight);
+    highest = std::max({highest, edge.from, edge.to});
+    if (!is_directed && edge.from > edge.to) std::swap(edge.from, edge.to);
+    const auto [first, is_added] = line_of.emplace(edge, number);
     REQUIRE(is_added, "edge list '{}', line {}: '{}' duplicates line {}", path, number, text, first->second);
+    if (is_weighted) weight_of[edge] = weight;
+    if (is_weighted && !is_directed) weight_of[{edge.to, edge.from}] = weight;
   }
 
   std::vector<Edge> edges;
   for (const auto& [edge, line] : line_of) edges.push_back(edge);
-  Graph graph = is_directed ? Graph(workers, std::move(edges)) : undirected(workers, edges);
-  REQUIRE(graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {})", path, workers, highest);
-  return graph;
+  EdgeList list{is_directed ? Graph(workers, std::move(edges)) : undirected(workers, edges)};
+  REQUIRE(list.graph.is_connected(), "edge list '{}' does not connect all of {} workers (the highest id in it is {})", path, workers,
+          highest);
+  if (is_weighted) list.weights.push_back(with_own_shares(list.graph, weight_of, path));
+  return list;
 }
 
 }  // namespace skewbench::topology

@@ -50,8 +50,14 @@ Graph social_network(int workers);
 /// SocialNetworkTreeTopology). An empty `root` means 0.
 Graph social_network_tree(int workers, const std::string& root);
 
-/// Reads the edge list that make_topology describes.
-Graph read_edge_list(const std::string& path, int workers);
+struct EdgeList {
+  Graph graph;
+  std::vector<MixingMatrix> weights{};  ///< one matrix, or none
+};
+
+/// Reads the edge list that make_topology describes. After a line "weighted", each edge is "i j w": worker j gives the weight w to the
+/// vector of i, and keeps what its edges leave of 1. Throws unless these weights are positive and doubly stochastic within 1e-9.
+EdgeList read_edge_list(const std::string& path, int workers);
 
 /// A topology whose circulant graphs are not expanded into edges, so that it can be very large.
 struct Outline {
@@ -63,9 +69,6 @@ struct Outline {
 
 /// Requires at least one worker. Throws like make_topology(), but only base graphs limit the number of workers.
 Outline outline(const std::string& name, int workers);
-
-/// Returns whether the named topology brings its own weights. Throws for an unknown name.
-bool has_own_weights(const std::string& name);
 
 /// Row 0 of mixing_matrix(), and spectrum(), for circulant graphs.
 MixingRow mixing_row(const Circulant& graph, const std::string& weights);

@@ -193,7 +193,7 @@ void print_plans(const std::string& name, const PlanOptions& options) {
     const double steps = gossip_steps(values, static_cast<int>(topology->graphs.size()), options.accuracy);
     gossip.push_back(
         {family, bytes_sent(*topology, bytes), seconds, steps, std::isnan(values.gap()) ? "?" : fmt::format("{:.4g}", values.gap())});
-    if (has_own_weights(family)) notes += fmt::format("# {}: with its own weights\n", is_named ? name : family);
+    if (!topology->own_weights.empty()) notes += fmt::format("# {}: with its own weights\n", is_named ? name : family);
     else if (values.multiplications > 0)
       notes += fmt::format("# {}: the gap is {}resolved by Lanczos's method, its residual is {:.1g}\n", family,
                            std::isnan(steps) ? "not " : "", values.residual);

@@ -51,8 +51,7 @@ const Family kFamilies[] = {
     {"social_network_tree", "[:ROOT]", "Shortest paths in social_network from ROOT (or 0)", 1,
      [](int n, const std::string& root) { return Graphs{social_network_tree(n, root)}; }},
     {"none", "", "No links, for the algorithm no_communication", 1, [](int n, const std::string&) { return Graphs{Graph(n, {})}; }},
-    {"file", ":PATH", "Edge list: 'i j' per line, may begin with 'directed'", 1,
-     [](int n, const std::string& path) { return Graphs{read_edge_list(path, n)}; }},
+    {"file", ":PATH", "Edge list: 'i j' per line; may be directed, weighted", 1, nullptr},  // outline() reads it
 };
 
 const Family& find_family(const std::string& name) {
@@ -98,6 +97,10 @@ Outline outline(const std::string& name, int workers) {
   REQUIRE(!typed.has_argument || !argument.empty(), "topology '{}' takes no argument, as in '{}'", family.name, name);
   REQUIRE(!typed.has_argument || !typed.argument.empty(), "topology '{}' ends in a colon without an argument", name);
   REQUIRE(typed.has_argument || !argument.starts_with(':'), "topology '{}' needs an argument: {}{}", name, name, argument);
+  if (typed.name == "file") {
+    EdgeList list = read_edge_list(typed.argument, workers);
+    return {family.sentence, family.lanes, {std::move(list.graph)}, std::move(list.weights)};
+  }
   if (family.graphs) return {family.sentence, family.lanes, family.graphs(workers, typed.argument)};
   Outline described{family.sentence, family.lanes, {}, family.weights(workers, typed.argument)};
   for (const MixingMatrix& matrix : described.own_weights) described.graphs.emplace_back(listed(matrix));
@@ -123,8 +126,6 @@ Topology make_topology(const std::string& name, int workers, const std::string& 
   else if (topology.has_weights()) topology.mixing(0);
   return topology;
 }
-
-bool has_own_weights(const std::string& name) { return find_family(split_argument(name).name).weights != nullptr; }
 
 std::vector<Named> list_topologies() {
   std::vector<Named> list;

@@ -44,8 +44,7 @@ void print_graph(const Topology& topology, int phase, int lane) {
 void print_topology(const Topology& topology, const std::string& weights) {
   fmt::print("# {}: {}\n", topology.name, topology.sentence);
   fmt::print("# workers {}, lanes {}, period {}\n", topology.workers, topology.lanes, topology.period);
-  fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n",
-             has_own_weights(topology.name) ? "its own" : weights);
+  fmt::print("# {} weights; if not symmetric, lambda_2 is the second singular value\n", weights);
   fmt::print("# phase  lane    edges           degree:min max  diameter        gap  lambda_2  lambda_min\n");
   for (int phase = 0; phase < topology.period; ++phase) {
     for (int lane = 0; lane < topology.lanes; ++lane) print_graph(topology, phase, lane);
@@ -62,11 +61,26 @@ void print_edges(const Graph& graph, int phase, int lane) {
   }
 }
 
+/// Prints a graph with its weights in that format.
+void print_weighted_edges(const MixingMatrix& matrix, int phase, int lane) {
+  fmt::print("# edges of phase {}, lane {}\ndirected\nweighted\n", phase, lane);
+  for (int to = 0; const MixingRow& row : matrix.rows) {
+    for (size_t k = 0; k < row.worker.size(); ++k) {
+      if (row.worker[k] != to) fmt::print("{} {} {}\n", row.worker[k], to, row.weight[k]);
+    }
+    ++to;
+  }
+}
+
 void run(const std::string& name, int workers, const std::string& weights, bool with_edges) {
   const Topology topology = make_topology(name, workers, weights);
-  if (!with_edges) return print_topology(topology, weights);
+  const bool has_own_weights = !outline(name, workers).own_weights.empty();
+  if (!with_edges) return print_topology(topology, has_own_weights ? "its own" : weights);
   for (int phase = 0; phase < topology.period; ++phase) {
-    for (int lane = 0; lane < topology.lanes; ++lane) print_edges(topology.graph(phase, lane), phase, lane);
+    for (int lane = 0; lane < topology.lanes; ++lane) {
+      if (has_own_weights) print_weighted_edges(topology.mixing(phase, lane), phase, lane);
+      else print_edges(topology.graph(phase, lane), phase, lane);
+    }
   }
 }
 

@@ -356,6 +356,31 @@ TEST_F(EdgeListFile, BadLinesAreNamed) {
   EXPECT_REJECTED(read("directed\n0 1\n1 0\n0 1\n", 2), "line 4: '0 1' duplicates line 2");
 }
 
+TEST_F(EdgeListFile, WeightsBelongToTheReceiver) {
+  // Every edge has its reverse, but with another weight.
+  read("directed\nweighted\n0 1 0.5\n1 2 0.5\n2,0,0.5\n1 0 0.125\n2 1 0.125\n0 2 1.25e-1\n", 3);
+  const Topology directed = make_topology("file:" + path_, 3);
+  EXPECT_EQ(directed.mixing(0).rows[1].worker, (std::vector{0, 1, 2}));
+  EXPECT_EQ(directed.mixing(0).rows[1].weight, (std::vector{0.5, 0.375, 0.125}));
+  EXPECT_FALSE(spectrum(directed).is_symmetric);
+  EXPECT_REJECTED(make_topology("file:" + path_, 3, "lazy"), "has its own mixing weights, so it cannot take 'lazy'");
+
+  read("weighted\n0 1 0.25\n2 1 0.75\n", 3);
+  const Topology chain = make_topology("file:" + path_, 3);
+  EXPECT_EQ(chain.mixing(0).rows[1].weight, (std::vector{0.25, 0.0, 0.75}));
+  EXPECT_EQ(chain.mixing(0).rows[2].weight, (std::vector{0.75, 0.25}));
+}
+
+TEST_F(EdgeListFile, WeightsMustBeDoublyStochastic) {
+  EXPECT_REJECTED(read("0 1 0.5\n", 2), "a file with mixing weights begins with the line 'weighted'");
+  for (const std::string line : {"0 1", "0 1 0.5 1", "0 1 1/2", "0 1 {}"})
+    EXPECT_REJECTED(read("weighted\n" + line, 2), "line 2: expected two worker ids and a weight");
+  for (const std::string weight : {"0", "-0.5", "1.5", "nan", "inf"})
+    EXPECT_REJECTED(read("weighted\n0 1 " + weight, 2), "line 2: a weight must be above 0 and at most 1, not " + weight);
+  EXPECT_REJECTED(read("weighted\n0 1 0.5\n1 2 0.75\n", 3), "edges to worker 1 sum to 1.25, which is more than 1");
+  EXPECT_REJECTED(read("weighted\ndirected\n0 1 0.5\n1 0 0.50000001\n", 2), "to worker 0 sum to 0.50000001, and of those from it to 0.5");
+}
+
 TEST_F(EdgeListFile, AllWorkersMustBeConnected) {
   EXPECT_REJECTED(read("0 1\n", 3), "does not connect all of 3 workers (the highest id in it is 1)");
   EXPECT_REJECTED(read("directed\n0 1\n1 2\n", 3), "does not connect all of 3 workers");

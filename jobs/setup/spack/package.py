@@ -33,6 +33,7 @@ class Skewbench(MakefilePackage):
         depends_on("py-h5py ~mpi")
         depends_on("py-jinja2@3:")
         depends_on("py-matplotlib@3.9:")
+        depends_on("py-networkx@2.8:")
         depends_on("py-numpy")
         depends_on("py-pillow@10: +jpeg +zlib")
         depends_on("py-rich@13:")
