@@ -11,13 +11,13 @@
 #include <fmt/ranges.h>
 #include <hdf5.h>
 #include <omp.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <map>
 #include <optional>
 
 #include "bench/comm/limits.h"
+#include "bench/comm/links.h"
 #include "bench/comm/measure.h"
 #include "bench/harness/environment.h"
 #include "comm/codec/codecs.h"
@@ -63,7 +63,7 @@ void add_options(CLI::App& app, CommandLine& line) {
   app.add_option("--seconds", line.seconds, "Time budget per row, including inputs and checks")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
-  app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
+  app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
   add_patience(app, line.patience);
 
   std::string footer = "Transports:\n";
@@ -121,28 +121,14 @@ std::vector<Case> standard_cases(int ranks) {
   return cases;
 }
 
-/// Measures the minimum one-way time of a message between the first and the last rank.
-double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds) {
-  PingPong link(communicator, 0, communicator.size() - 1, bytes);
-  double least = std::numeric_limits<double>::infinity();
-  for (int sample = 0; sample < 11; ++sample) {
-    MPI_CALL(MPI_Barrier(communicator.handle()));
-    const double start = MPI_Wtime();
-    for (int k = 0; k < rounds; ++k) link.round();
-    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
-  }
-  return least;
-}
-
 /// Collective. Returns the attributes of the result file (results/comm_schema.md). Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
                           const std::string& argv) {
   // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
-  constexpr int64_t kLong = 4 << 20;  // bytes
   double latency = Row::kNone, bandwidth = Row::kNone;
   if (communicator.size() > 1) {
-    latency = seconds_one_way(communicator, 4, /*rounds=*/30);
-    bandwidth = kLong / seconds_one_way(communicator, kLong, /*rounds=*/1);
+    latency = seconds_one_way(communicator, 4, kShortPingPongs);
+    bandwidth = kLongPingPongBytes / seconds_one_way(communicator, kLongPingPongBytes, /*rounds=*/1);
   }
   harness::Columns facts;
   if (communicator.rank() == 0)
@@ -159,6 +145,7 @@ void print_heading(const harness::Columns& facts) {
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
     fmt::print("# ping-pong: latency {} at 4 B, bandwidth {} at 4 MiB\n", quantity_text(latency, kTimes),
                quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
+  if (known.contains("network") && !text("network").empty()) fmt::print("# links between the hosts: {}\n", text("network"));
 }
 
 /// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
@@ -184,20 +171,19 @@ std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Commu
 
 /// Collective over all ranks. Those that a case does not need sleep until the others are done.
 void run_row(Row& row, const exchange::Communicator& all, const std::vector<std::string>& hosts, Memory memory, double seconds) {
-  const bool takes_part = all.rank() < row.config.ranks;
-  MPI_Comm some = MPI_COMM_NULL;
-  MPI_CALL(MPI_Comm_split(all.handle(), takes_part ? 0 : 1, all.rank(), &some));
-  if (takes_part) row = measure(row.config, exchange::Communicator(some), hosts, memory, seconds);
-  MPI_CALL(MPI_Comm_free(&some));
-  MPI_Request done = MPI_REQUEST_NULL;
-  MPI_CALL(MPI_Ibarrier(all.handle(), &done));
-  const auto are_all_done = [&] {
-    int is_done = 0;
-    MPI_CALL(MPI_Test(&done, &is_done, MPI_STATUS_IGNORE));
-    if (!is_done) usleep(1000);
-    return is_done != 0;
-  };
-  exchange::wait_until(are_all_done, [] { return std::vector<exchange::PendingMessage>(); });
+  const int group = all.rank() < row.config.ranks ? 0 : MPI_UNDEFINED;
+  run_in_groups(all, group, [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, seconds); });
+}
+
+/// Collective. Measures the links between the hosts and writes them beside the result. Returns the file's name on rank 0, if there is one.
+std::string record_network(const exchange::Communicator& all, const harness::Cores& cores, const std::string& stem) {
+  if (all.size() == 1) return "";
+  std::string text = measure_links(all, cores.hosts), name;
+  if (cores.is_oversubscribed) text += "# There were more ranks than cores, so these figures are unreliable.\n";
+  exchange::agree(all, [&] {
+    if (all.rank() == 0) name = write_network(stem, text);
+  });
+  return name;
 }
 
 /// Whether two cases differ only in their size.
@@ -219,7 +205,8 @@ bool run(CommandLine& line, const exchange::Communicator& communicator, const st
     queue = std::make_unique<device::Queue>();
   }
   const harness::Cores cores = harness::count_cores(communicator.handle());
-  const harness::Columns facts = describe(communicator, cores, queue ? device::properties().name : "host", argv);
+  harness::Columns facts = describe(communicator, cores, queue ? device::properties().name : "host", argv);
+  if (!line.out.empty()) facts.emplace_back("network", record_network(communicator, cores, line.out));
   std::optional<harness::Results> results;
   exchange::agree(communicator, [&] {
     if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, facts);

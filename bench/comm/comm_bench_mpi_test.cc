@@ -5,8 +5,11 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
+#include <regex>
+#include <set>
 
 #include "bench/comm/limits.h"
+#include "bench/comm/links.h"
 #include "comm/exchange/mpi_test_main.h"
 
 namespace skewbench::bench_comm {
@@ -29,6 +32,34 @@ void expect_passed(const Row& row) {
 }
 
 constexpr int64_t kBytes = 4 * 2500;  // more than two periods of the inputs
+
+TEST(Links, EveryPairOfHostsMeetsOnceAndNoHostTwiceInARound) {
+  for (const int count : {1, 2, 5, 64}) {
+    std::vector<std::string> hosts;  // dealt in turn; only the first host has two ranks
+    for (int rank = 0; rank <= count; ++rank) hosts.push_back(std::to_string(rank % count));
+    const auto rounds = rounds_of_pairs(hosts);
+    EXPECT_EQ(std::ssize(rounds), count);
+    std::multiset<RankPair> met, expected = {{0, count}};
+    for (const std::vector<RankPair>& round : rounds) {
+      std::set<int> busy;
+      for (const auto& [a, b] : round) {
+        for (const int host : std::set{a % count, b % count}) EXPECT_TRUE(busy.insert(host).second);
+        met.insert({a, b});
+      }
+    }
+    for (int a = 0; a < count; ++a)
+      for (int b = a + 1; b < count; ++b) expected.insert({a, b});
+    EXPECT_EQ(met, expected);
+  }
+}
+
+TEST(Links, HostsAppearInTheOrderOfTheirRanks) {
+  if (all().size() != 5) return;
+  const std::string text = measure_links(all(), {"c", "b", "c", "a", "a"});
+  const std::string rows = std::regex_replace(text, std::regex(R"(,[\d.]+us,[\d.]+Mbit/s\n)"), " ");
+  EXPECT_EQ(rows, "from,to,latency,bandwidth\nc,b c,c c,a b,a a,a ");
+  EXPECT_EQ(text.find(",0.000"), std::string::npos) << text;
+}
 
 TEST(Baseline, MatchesGossipOnStaticGraphs) {
   for (const char* topology : {"ring@lazy", "star", "exponential"}) expect_passed(row_of(topology, kBaseline, "gossip", kBytes));

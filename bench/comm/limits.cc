@@ -1,5 +1,7 @@
 #include "bench/comm/limits.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <limits>
 #include <map>
@@ -21,6 +23,37 @@ void PingPong::round() {
   if (rank == a_) send();
   MPI_CALL(MPI_Recv(message_.data(), bytes, MPI_BYTE, other, 0, communicator_.handle(), MPI_STATUS_IGNORE));
   if (rank == b_) send();
+}
+
+double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples) {
+  PingPong link(communicator, 0, communicator.size() - 1, bytes);
+  double least = std::numeric_limits<double>::infinity();
+  for (int sample = 0; sample < samples; ++sample) {
+    MPI_CALL(MPI_Barrier(communicator.handle()));
+    const double start = MPI_Wtime();
+    for (int k = 0; k < rounds; ++k) link.round();
+    least = std::min(least, (MPI_Wtime() - start) / (2 * rounds));
+  }
+  MPI_CALL(MPI_Bcast(&least, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
+  return least;
+}
+
+void run_in_groups(const exchange::Communicator& all, int group, const std::function<void(const exchange::Communicator&)>& action) {
+  MPI_Comm some = MPI_COMM_NULL;
+  MPI_CALL(MPI_Comm_split(all.handle(), group, all.rank(), &some));
+  if (some != MPI_COMM_NULL) {
+    action(exchange::Communicator(some));
+    MPI_CALL(MPI_Comm_free(&some));
+  }
+  MPI_Request done = MPI_REQUEST_NULL;
+  MPI_CALL(MPI_Ibarrier(all.handle(), &done));
+  const auto are_all_done = [&] {
+    int is_done = 0;
+    MPI_CALL(MPI_Test(&done, &is_done, MPI_STATUS_IGNORE));
+    if (!is_done) usleep(1000);
+    return is_done != 0;
+  };
+  exchange::wait_until(are_all_done, [] { return std::vector<exchange::PendingMessage>(); });
 }
 
 void NeighbourAlltoallv::require_sizes(const exchange::Placement& placement, const topology::Graph& graph, int64_t count, Edges edges) {

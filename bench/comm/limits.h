@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
@@ -23,6 +24,15 @@ class PingPong {
   int a_, b_;
   std::vector<char> message_;
 };
+
+constexpr int kShortPingPongs = 30;              ///< in one sample of the latency
+constexpr int64_t kLongPingPongBytes = 4 << 20;  ///< for the bandwidth
+
+/// Collective. Returns the least one-way time of a message between the first and the last rank. A sample has `rounds` round trips.
+double seconds_one_way(const exchange::Communicator& communicator, int64_t bytes, int rounds, int samples = 11);
+
+/// Collective. Ranks with the same `group` run `action` together. Those with MPI_UNDEFINED or that are done sleep until all are done.
+void run_in_groups(const exchange::Communicator& all, int group, const std::function<void(const exchange::Communicator&)>& action);
 
 /// One MPI_Neighbor_alltoallv that sends a vector along each directed edge, between packed buffers.
 class NeighbourAlltoallv {

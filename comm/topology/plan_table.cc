@@ -11,54 +11,11 @@
 #include "comm/topology/plan.h"
 #include "comm/topology/timing.h"
 #include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
 #include "kernels/base/names.h"
 
 namespace skewbench::topology {
 
 namespace {
-
-using hdf5::Handle;
-
-/// A comm_bench result file (results/comm_schema.md).
-class BenchFile {
- public:
-  explicit BenchFile(const std::string& path) : path_(path), file_(hdf5::open_input(path)) {}
-
-  Link links() const { return {fact("latency_s"), fact("bandwidth_limit")}; }
-
-  double fact(const char* name) const {
-    const std::string text = hdf5::read_text(file_, name).value_or("");
-    REQUIRE(!text.empty(), "{} has no {}: it is not a result of comm_bench on several ranks", path_, name);
-    return parse_number(text, fmt::format("{} of {}", name, path_));
-  }
-
-  std::vector<double> numbers(const char* name) const { return column<double>(name, H5T_NATIVE_DOUBLE); }
-
-  std::vector<std::string> texts(const char* name) const {
-    const Handle type = hdf5::text_type();
-    std::vector<std::string> texts;
-    for (char* const text : column<char*>(name, type)) {
-      texts.emplace_back(text == nullptr ? "" : text);
-      H5free_memory(text);
-    }
-    return texts;
-  }
-
- private:
-  template <class T>
-  std::vector<T> column(const char* name, hid_t type) const {
-    const Handle set(H5Dopen2(file_, fmt::format("rows/{}", name).c_str(), H5P_DEFAULT), H5Dclose);
-    REQUIRE(set.is_open(), "{} is not a result of comm_bench: its rows have no {}", path_, name);
-    const Handle space = hdf5::take(H5Dget_space(set), H5Sclose, "column {} of {} cannot be read", name, path_);
-    std::vector<T> values(static_cast<std::size_t>(H5Sget_simple_extent_npoints(space)));
-    hdf5::check(H5Dread(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "column {} of {} cannot be read", name, path_);
-    return values;
-  }
-
-  std::string path_;
-  Handle file_;
-};
 
 struct Row {
   std::string name;
@@ -88,18 +45,6 @@ std::optional<Outline> outline_if_any(const std::string& name, int workers) {
   } catch (const Error&) {
     return {};
   }
-}
-
-/// Returns the bytes of the busiest rank, whose workers share its link.
-double busiest_rank(const std::vector<double>& sent, int workers, int ranks) {
-  double most = 0;
-  for (int rank = 0, worker = 0; rank < ranks; ++rank) {
-    const int last = worker + workers / ranks + (rank < workers % ranks);
-    double bytes = 0;
-    for (; worker < last; ++worker) bytes += sent.size() == 1 ? sent[0] : sent[static_cast<size_t>(worker)];
-    most = std::max(most, bytes);
-  }
-  return most;
 }
 
 /// The network and the work of a step that --compare asks about.
@@ -135,7 +80,7 @@ Question read_question(const PlanOptions& options) {
   constexpr int kMost = 10'000'000;  // the edges of such a tree take 2 GB
   constexpr int kMostOnSites = 512;  // their steps are simulated one by one
   const int workers = options.workers;
-  const bool has_links = !options.from.empty() || !options.network.empty();
+  const bool has_links = !options.network.empty();
   std::string needed;
   if (workers == 0) needed += " --workers 16";
   if (options.latency.empty() && !has_links) needed += " --latency 25us";
@@ -152,10 +97,7 @@ Question read_question(const PlanOptions& options) {
             options.network, kMostOnSites, workers);
     return question;
   }
-  Link link;
-  if (!options.from.empty()) link = BenchFile(options.from).links();
-  if (options.from.empty() || !options.latency.empty()) link.latency = parse_quantity(options.latency, "--latency", kTimes);
-  if (options.from.empty() || !options.bandwidth.empty()) link.bandwidth = parse_bandwidth(options.bandwidth, "--bandwidth");
+  const Link link{parse_quantity(options.latency, "--latency", kTimes), parse_bandwidth(options.bandwidth, "--bandwidth")};
   REQUIRE(link.latency >= 0 && link.bandwidth > 0, "invalid link: latency {} s, bandwidth {} bytes/s", link.latency, link.bandwidth);
   question.network = Network(link);
   question.links = fmt::format("links of {} and {}", quantity_text(link.latency, kTimes), quantity_text(link.bandwidth, kSpeeds));
@@ -211,44 +153,6 @@ void print_plans(const std::string& name, const PlanOptions& options) {
   print_rows("exact mean", "rounds", {question.mean_by({Route::Kind::ring}), question.mean_by({Route::Kind::tree}), question.mean_by(hub)});
   if (!missing.empty()) notes += fmt::format("# unavailable for {} workers: {}\n", workers, missing);
   fmt::print("{}{}", notes.empty() ? "" : "#\n", notes);
-}
-
-void print_measured(const std::string& path) {
-  const BenchFile file(path);
-  const Link links = file.links();
-  const auto verdict = file.texts("verdict"), name = file.texts("case"), memory = file.texts("memory"), topologies = file.texts("topology"),
-             operations = file.texts("operation");
-  const auto worker_counts = file.numbers("workers"), ranks = file.numbers("ranks"), bytes = file.numbers("bytes"),
-             seconds = file.numbers("t_p50_s"), oversubscribed = file.numbers("oversubscribed");
-  fmt::print(
-      "# Links of {} and {}, measured between two ranks. Predicted: the\n"
-      "# latency, plus the bytes of the busiest rank's workers over the bandwidth.\n#\n"
-      "# {:<50}{:>9}{:>10}{:>7}\n",
-      quantity_text(links.latency, kTimes), quantity_text(links.bandwidth, kSpeeds), "case", "measured", "predicted", "ratio");
-  std::vector<double> ratios;
-  for (std::size_t k = 0; k < verdict.size(); ++k) {
-    const std::string &operation = operations.at(k), &topology = topologies.at(k);
-    const int workers = static_cast<int>(worker_counts.at(k));
-    if (verdict[k] != "PASSED" || memory.at(k) != "host" || workers < 2 || workers > 16) continue;
-    // The model does not cover codecs, the baseline, or a bare exchange, which moves no bytes within a rank.
-    if (operation == "exchange" || operation == "overlap") continue;
-    if (operation.find(':') != std::string::npos || name.at(k).find("/host/baseline/") != std::string::npos) continue;
-    const int rank_count = static_cast<int>(ranks.at(k));
-    double predicted = 0;
-    if (operation.starts_with("all_reduce")) {
-      predicted = time_collective(Network(links), rank_count, Collective::mean, bytes.at(k)).seconds;
-    } else {
-      const auto sent = bytes_sent(outline(topology.substr(0, topology.rfind('@')), workers), bytes.at(k));
-      predicted = message_seconds(Network(links), 0, 1, /*bytes=*/0, busiest_rank(sent, workers, rank_count), /*received=*/0);
-    }
-    if (predicted == 0) continue;  // one rank
-    ratios.push_back(seconds.at(k) / predicted);
-    fmt::print("{:<52}{:>9}{:>10}{:>7.2f}{}\n", name[k], quantity_text(seconds[k], kTimes), quantity_text(predicted, kTimes), ratios.back(),
-               oversubscribed.at(k) > 0 ? "*" : "");
-  }
-  REQUIRE(!ratios.empty(), "{} has no case of 2 to 16 workers that passed", path);
-  std::ranges::sort(ratios);
-  fmt::print("#\n# measured / predicted: from {:.2f} to {:.2f}, median {:.2f}\n", ratios.front(), ratios.back(), ratios[ratios.size() / 2]);
 }
 
 }  // namespace skewbench::topology

@@ -9,7 +9,6 @@ namespace skewbench::topology {
 struct PlanOptions {
   int workers = 0;
   std::string latency, bandwidth, model, weights = "metropolis";
-  std::string from;  ///< a comm_bench result file, which supplies the default latency and bandwidth
   double accuracy = 0.01;
   std::string network{};       ///< replaces latency and bandwidth
   std::string compute = "0s";  ///< of a step
@@ -18,8 +17,5 @@ struct PlanOptions {
 
 /// Prints a line for each family that exists at this size. The optional `name` supplies the argument of one family.
 void print_plans(const std::string& name, const PlanOptions& options);
-
-/// Prints the times that comm_bench measured with 2 to 16 workers next to the model's predictions.
-void print_measured(const std::string& path);
 
 }  // namespace skewbench::topology

@@ -3,7 +3,6 @@
 
 #include <gtest/gtest.h>
 
-#include <array>
 #include <cmath>
 #include <cstdio>
 #include <functional>
@@ -13,7 +12,6 @@
 #include "comm/topology/plan_table.h"
 #include "comm/topology/timing.h"
 #include "comm/topology/topology_cases.h"
-#include "kernels/base/hdf5_handles.h"
 
 namespace skewbench::topology {
 namespace {
@@ -97,32 +95,6 @@ TEST(Plan, AMillionWorkersWithoutTheirEdges) {
   EXPECT_EQ(tree_diameter(outline("binary_tree", n)), 38);
 }
 
-/// A result of comm_bench with two rows of 8 workers on 8 and 3 ranks, over links of 25 us and 10 GB/s.
-std::string write_result(const std::string& name) {
-  const std::string path = ::testing::TempDir() + name;
-  const hdf5::Handle file(H5Fcreate(path.c_str(), H5F_ACC_TRUNC, H5P_DEFAULT, H5P_DEFAULT), H5Fclose),
-      group(H5Gcreate2(file, "rows", H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Gclose);
-  const hsize_t extent = 2;
-  const hdf5::Handle two(H5Screate_simple(1, &extent, nullptr), H5Sclose), text = hdf5::text_type();
-  hdf5::write_text(file, "latency_s", "25e-6");
-  hdf5::write_text(file, "bandwidth_limit", "1e10");
-  const auto write = [&](const char* column, hid_t type, const void* values) {
-    const hdf5::Handle set(H5Dcreate2(group, column, type, two, H5P_DEFAULT, H5P_DEFAULT, H5P_DEFAULT), H5Dclose);
-    hdf5::check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values), "writing");
-  };
-  for (const auto& [column, values] :
-       std::vector<std::pair<const char*, std::array<const char*, 2>>>{{"case", {"a", "b"}},
-                                                                       {"verdict", {"PASSED", "PASSED"}},
-                                                                       {"memory", {"host", "host"}},
-                                                                       {"topology", {"ring@lazy", "star"}},
-                                                                       {"operation", {"gossip", "relay_sum"}}})
-    write(column, text, values.data());
-  for (const auto& [column, values] : std::vector<std::pair<const char*, std::array<double, 2>>>{
-           {"workers", {8, 8}}, {"ranks", {8, 3}}, {"bytes", {40e6, 4}}, {"t_p50_s", {12.075e-3, 450e-6}}, {"oversubscribed", {0, 1}}})
-    write(column, H5T_NATIVE_DOUBLE, values.data());
-  return path;
-}
-
 std::string printed(const std::function<void()>& print) {
   ::testing::internal::CaptureStdout();
   print();
@@ -130,24 +102,16 @@ std::string printed(const std::function<void()>& print) {
   return ::testing::internal::GetCapturedStdout();
 }
 
-TEST(Plan, TheTableTakesMeasuredLinks) {
-  PlanOptions options{.workers = 16, .latency = "", .bandwidth = "", .model = "40MB", .from = write_result("plan_test.h5")};
+TEST(Plan, TheTableNeedsItsLinks) {
+  PlanOptions options{.workers = 16, .latency = "25us", .bandwidth = "10GB/s", .model = "40MB"};
   const std::string table = printed([&] { print_plans("", options); });
   EXPECT_NE(table.find("\nring                  80.0 MB  80.0 MB   8.03 ms        89     714 ms    0.05075\n"), std::string::npos) << table;
   EXPECT_NE(table.find("\nstar                  75.0 MB   600 MB   60.0 ms         2     120 ms          2\n"), std::string::npos) << table;
-  options.from = "";
+  options.latency = options.bandwidth = "";
   EXPECT_REJECTED(print_plans("", options), "missing options; add, for example, --latency 25us --bandwidth 10GB/s");
   EXPECT_REJECTED(print_plans("", {}), "--workers 16 --latency 25us --bandwidth 10GB/s --model 40MB");
   options.latency = "1s", options.bandwidth = "1B/s";
   EXPECT_REJECTED(print_plans("rnig", options), "did you mean 'ring'");
-}
-
-TEST(Plan, ComparesMeasurementsWithPredictions) {
-  // Ring: 25 us, and 2 messages of 4 ms from each rank. Star: 25 us, and a few bytes.
-  const std::string table = printed([] { print_measured(write_result("plan_test.h5")); });
-  EXPECT_NE(table.find("\na" + std::string(53, ' ') + "12.1 ms   8.03 ms   1.50\n"), std::string::npos) << table;
-  EXPECT_NE(table.find("\nb" + std::string(53, ' ') + " 450 us   25.0 us  18.00*\n"), std::string::npos) << table;
-  EXPECT_REJECTED(print_measured(::testing::TempDir() + "nothing.h5"), "nothing.h5 is not a readable HDF5 file");
 }
 
 }  // namespace

@@ -106,13 +106,9 @@ int main(int argc, char** argv) {
   app.add_option_function<int>(
       "--hub", [&](int hub) { options.route = fmt::format("hub:{}", hub); }, "Hub of the exact mean (default: the best worker)");
   app.add_option("--model", options.model, "Model size, such as 40MB");
-  app.add_option(
-      "--from", options.from,
-      "Take latency and bandwidth from a result of\n'skewbench bench comm'. Without --workers,\ncompare its times with the predictions");
   app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
-  for (const char* option : {"--latency", "--bandwidth", "--model", "--from", "--accuracy", "--compute", "--hub"})
+  for (const char* option : {"--latency", "--bandwidth", "--model", "--accuracy", "--compute", "--hub"})
     app.get_option(option)->needs("--compare");
-  app.get_option("--from")->excludes("--network");
   CLI11_PARSE(app, argc, argv);
   try {
     if (with_list) {
@@ -127,8 +123,7 @@ int main(int argc, char** argv) {
       return 0;
     }
     if (with_all) {
-      if (!options.from.empty() && options.workers == 0) print_measured(options.from);
-      else print_plans(name, options);
+      print_plans(name, options);
       return 0;
     }
     REQUIRE(options.network.empty(), "--network {} needs --compare or --links", options.network);

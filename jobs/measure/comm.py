@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 from pathlib import Path
 
@@ -73,6 +74,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], nodes: int |
         code = launch.run(line, quiet=quick, on_device=on_device)
         if code == 0 and quick:
             layout.show(quick_table(comm_results.read(result)))
+            show_network(result)
         elif code == 0:
             draw(result)
         elif quick:
@@ -112,7 +114,7 @@ def quick_table(result: comm_results.CommResult) -> layout.Block:
 
 
 def draw(result: Path) -> None:
-    """Draws the figures of a result file beside it, and names the files."""
+    """Draws the figures of a result file beside it, and names the files and its network."""
     from skewbench.analysis.comm import comm_figure  # Matplotlib is slow to load
 
     figures = comm_figure.draw(comm_results.read(result), result.with_suffix(""))
@@ -121,3 +123,18 @@ def draw(result: Path) -> None:
         print(f"figure: {os.path.relpath(figure)}")
     if not figures:
         print("no figure: it needs several --sizes")
+    show_network(result)
+
+
+def show_network(result: Path) -> None:
+    """Prints a command that uses the network file of a result, or why there is none."""
+    facts = comm_results.read(result).facts
+    if not facts.get("network"):
+        if facts["ranks"] == "1":
+            print("no network file: a link needs two ranks")
+        return
+    path = os.path.relpath(result.parent / facts["network"])
+    hosts = len(facts["placement"].split(", "))
+    workers = hosts if hosts > 1 else facts["ranks"]  # the clock does not know that workers share a host's card
+    print("\nTo predict a step on the measured links:")
+    print(f"  skewbench topology --compare --workers {workers} --model 40MB \\\n    --network {shlex.quote(path)}")

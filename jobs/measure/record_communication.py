@@ -31,8 +31,9 @@ TRAINING = (  # 650 parameters
 )
 
 
-def _run(launcher: launch.Launcher, name: str, options: str, ranks: int, out: Path) -> None:
-    print(f"{ranks} ranks: {name} {options}", flush=True)
+def run_program(launcher: launch.Launcher, name: str, options: str, ranks: int, out: Path) -> None:
+    """Runs a compiled program quietly. Raises Error if it fails."""
+    print(f"{ranks} ranks: {name} {options}", file=sys.stderr)
     code = launch.run(launcher.start([paths.program(name), *options.split(), "--out", out], ranks), quiet=True)
     if code != 0:
         raise Error(f"{name} {options} ended with exit code {code}")
@@ -49,7 +50,7 @@ def _circumstances(facts: dict) -> dict:
 def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) -> list[Timing]:
     """Returns the rows of one call of comm_bench."""
     with tempfile.TemporaryDirectory() as folder:
-        _run(launcher, "comm_bench", f"--topologies ring {options}", ranks, Path(folder, "rows"))
+        run_program(launcher, "comm_bench", f"--topologies ring {options}", ranks, Path(folder, "rows"))
         result = comm_results.read(Path(folder, "rows.h5"))
     timings = []
     for row in result.rows:
@@ -76,7 +77,7 @@ def time_steps(launcher: launch.Launcher, algorithm: str, workers: int) -> Timin
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "run.h5")
         options = f"--algorithm {algorithm} --topology {TOPOLOGIES[algorithm]} --workers {workers} {TRAINING}"
-        _run(launcher, "train", options, 2, path)
+        run_program(launcher, "train", options, 2, path)
         result = results_file.read_run(path)
     steps = result.rows["step"]
     seconds = np.median(np.diff(result.seconds()) / np.diff(steps))

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 
 import pytest
 
@@ -35,6 +36,21 @@ def test_a_result_is_drawn_and_can_be_compared(cli):
     assert re.findall(r"figure: (.*)", output) == [f"{result}_gossip_ranks{ranks}.svg" for ranks in (1, 2)]
     comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
     assert len(re.findall(r"^[12]/4 k?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
+
+
+def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_is_kept(cli, tmp_path):
+    older = tmp_path / "my rows.network.csv"
+    older.write_text("older")
+    rows = ("--workers", "2", "--sizes", "4", "--seconds", "0.001", "--out", "my rows")
+    output = cli("bench", "comm", "--ranks", "2", *rows).stdout
+    assert older.read_text() == "older"
+    assert re.match(r"from,to,latency,bandwidth\n(.+),\1,", (tmp_path / "my rows.network-2.csv").read_text())
+    program, *words = shlex.split(" ".join(output.splitlines()[-2:]).replace("\\", ""))
+    assert program == "skewbench"
+    assert "2 workers with 40.0 MB each, on my rows.network-2.csv" in cli(*words).stdout
+
+    assert cli("bench", "comm", "--ranks", "1", *rows).stdout.endswith("no network file: a link needs two ranks\n")
+    assert len(list(tmp_path.glob("*.network*"))) == 2
 
 
 def test_one_rank_is_timed_only_on_request_and_with_a_note(cli):

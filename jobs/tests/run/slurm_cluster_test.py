@@ -193,3 +193,5 @@ def test_one_job_times_gossip_on_two_nodes_and_draws_it(folder):
     result = comm_results.read(log.with_suffix(".h5"))
     assert (result.facts["ranks"], result.facts["node_list"]) == ("2", "n[1-2]")
     assert log.with_name(f"{log.stem}_gossip.svg").exists()
+    assert log.with_suffix(".network.csv").exists()
+    assert log.read_text().endswith(f"{log.stem}.network.csv\n")

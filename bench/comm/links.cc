@@ -1,0 +1,99 @@
+#include "bench/comm/links.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+
+#include "bench/comm/limits.h"
+#include "comm/topology/network.h"
+
+namespace skewbench::bench_comm {
+namespace {
+
+/// Collective over two ranks. The message grows until latency and bursts hardly count, so a slow link gets a short one.
+topology::Link measure_link(const exchange::Communicator& pair) {
+  constexpr int kFewSamples = 3;
+  constexpr double kBatchSeconds = 1e-3, kLongSeconds = 0.05, kLatenciesInLongMessage = 20;
+  constexpr int64_t kFirstBytes = 64 << 10, kMostBytes = 256 << 20;
+  const double roughly = seconds_one_way(pair, 4, /*rounds=*/1, kFewSamples);
+  const double latency = seconds_one_way(pair, 4, static_cast<int>(std::clamp<double>(kBatchSeconds / roughly, 1, kShortPingPongs)));
+  for (int64_t bytes = kFirstBytes;; bytes *= 4) {
+    const double seconds = seconds_one_way(pair, bytes, /*rounds=*/1, kFewSamples);
+    const bool is_long = bytes >= kLongPingPongBytes || seconds >= kLongSeconds;
+    if (bytes == kMostBytes || (is_long && seconds >= kLatenciesInLongMessage * latency))
+      return {latency, static_cast<double>(bytes) / seconds};
+  }
+}
+
+/// Returns the ranks of each host. Hosts are in the order of their first ranks.
+std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& hosts) {
+  std::vector<std::string> names;
+  std::vector<std::vector<int>> ranks;
+  for (std::size_t rank = 0; rank < hosts.size(); ++rank) {
+    const auto host = static_cast<std::size_t>(std::ranges::find(names, hosts[rank]) - names.begin());
+    if (host == names.size()) {
+      names.push_back(hosts[rank]);
+      ranks.emplace_back();
+    }
+    ranks[host].push_back(static_cast<int>(rank));
+  }
+  return ranks;
+}
+
+}  // namespace
+
+std::vector<std::vector<RankPair>> rounds_of_pairs(const std::vector<std::string>& hosts) {
+  const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
+  std::vector<std::vector<RankPair>> rounds(ranks.size());  // hosts a and b meet in round (a + b) mod hosts
+  for (std::size_t a = 0; a < ranks.size(); ++a) {
+    if (ranks[a].size() > 1) rounds[2 * a % ranks.size()].emplace_back(ranks[a].front(), ranks[a].back());
+    for (std::size_t b = a + 1; b < ranks.size(); ++b) rounds[(a + b) % ranks.size()].emplace_back(ranks[a].front(), ranks[b].front());
+  }
+  return rounds;
+}
+
+std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts) {
+  std::vector<std::pair<RankPair, topology::Link>> links;
+  for (const std::vector<RankPair>& pairs : rounds_of_pairs(hosts)) {
+    if (pairs.empty()) continue;
+    int own = MPI_UNDEFINED;
+    for (std::size_t k = 0; k < pairs.size(); ++k)
+      if (pairs[k].first == all.rank() || pairs[k].second == all.rank()) own = static_cast<int>(k);
+    std::vector<double> figures(2 * pairs.size());  // [pair][latency, bandwidth]
+    run_in_groups(all, own, [&](const exchange::Communicator& pair) {
+      const topology::Link link = measure_link(pair);
+      figures[2 * static_cast<std::size_t>(own)] = link.latency;
+      figures[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
+    });
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, figures.data(), static_cast<int>(figures.size()), MPI_DOUBLE, MPI_MAX, all.handle()));
+    for (std::size_t k = 0; k < pairs.size(); ++k) links.push_back({pairs[k], {figures[2 * k], figures[2 * k + 1]}});
+  }
+  std::ranges::sort(links, {}, [](const auto& each) { return each.first; });  // a file numbers its sites as they first appear
+
+  std::string text = "from,to,latency,bandwidth\n";
+  for (const auto& [pair, link] : links)
+    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", hosts[static_cast<std::size_t>(pair.first)],
+                        hosts[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
+  return text;
+}
+
+std::string write_network(const std::string& stem, const std::string& text) {
+  std::error_code ignored;  // opening the file fails then
+  std::filesystem::create_directories(std::filesystem::absolute(stem).parent_path(), ignored);
+  for (int number = 1;; ++number) {
+    const std::string path = number == 1 ? stem + ".network.csv" : fmt::format("{}.network-{}.csv", stem, number);
+    std::FILE* const file = std::fopen(path.c_str(), "wx");
+    if (!file && errno == EEXIST) continue;
+    REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
+    const bool is_written = std::fputs(text.c_str(), file) >= 0;
+    const bool is_closed = std::fclose(file) == 0;
+    REQUIRE(is_written && is_closed, "{} cannot be written: {}", path, std::strerror(errno));
+    return std::filesystem::path(path).filename();
+  }
+}
+
+}  // namespace skewbench::bench_comm
