@@ -8,6 +8,7 @@ from __future__ import annotations
 import collections
 import hashlib
 import io
+import math
 import numbers
 import os
 from collections.abc import Mapping
@@ -49,12 +50,14 @@ def load(
         of_loss: return the state_dict of the task's `loss=` instead, if that is a module with a state.
 
     Raises:
-        Error: if the result does not hold that model.
+        Error: if the result does not hold that model, or if the rows do not end with its last evaluation.
     """
     path = _path_of(result)
     try:
         with h5py.File(path, "r") as file:
             group = _group_of(file, worker)
+            if hasattr(result, "iloc"):
+                _require_last_evaluation(result, file)
             if of_loss and LOSS not in group:
                 raise Error(f"the loss of {path} has no parameters or buffers")
             return _read(group[LOSS] if of_loss else group)
@@ -78,6 +81,23 @@ def _path_of(result: object) -> str:
     if path.endswith((".txt", ".csv")):
         raise Error(f"{path} holds no model; only the file NAME.h5 of a finished run can")
     return path
+
+
+def _require_last_evaluation(rows: pandas.DataFrame | pandas.Series, file: h5py.File) -> None:
+    """Raises Error if the rows describe another model than the file's: an earlier one, or that of a replaced run."""
+    if "step" not in rows or "loss_of_average" not in rows:
+        return
+    if rows.ndim == 1:
+        rows = rows.to_frame().T
+    last = rows.sort_values("step").iloc[-1]
+    step, loss = file["step"][-1], file["loss_of_average"][-1]
+    if last["step"] != step:
+        raise Error(f"{file.filename} holds only the model after step {step}, but these rows end at {last['step']}")
+    if not math.isclose(last["loss_of_average"], loss, rel_tol=1e-9):
+        raise Error(
+            f"these rows end with the loss {last['loss_of_average']}, but {file.filename} with {loss}; "
+            "if the case was trained again, their result is in a folder older-N beside it"
+        )
 
 
 def _group_of(file: h5py.File, worker: int | None) -> h5py.Group:

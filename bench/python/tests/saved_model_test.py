@@ -83,6 +83,15 @@ def test_a_loaded_module_has_the_reported_loss(trained):
     assert [(name, tensor.dtype) for name, tensor in skewbench.load(rows).items()] == expected
 
 
+def test_rows_of_another_model_are_refused(trained):
+    _, _, rows = trained
+    assert skewbench.load(rows.iloc[-1]).keys() == skewbench.load(rows[["file"]]).keys()
+    with pytest.raises(skewbench.Error, match="only the model after step 6, but these rows end at 0"):
+        skewbench.load(rows.iloc[0])
+    with pytest.raises(skewbench.Error, match="trained again"):
+        skewbench.load(rows.assign(loss_of_average=rows.loss_of_average + 1e-6))
+
+
 def test_a_task_starts_from_the_average_with_its_frozen_part(trained):
     file, _, first = trained
     rows = skewbench.train(file, init=f"file:{first.file[0]}", seed=2, ranks=1, **SHORT)
