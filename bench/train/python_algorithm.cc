@@ -39,7 +39,14 @@ class LocalWork {
   Buffer<T> argument;  ///< Python writes a point or a gradient here
   Buffer<T> result;
 
-  void begin_step() { batches_.clear(); }
+  /// A worker that has computed no gradient has no training loss in this step.
+  void end_step() {
+    ctx_.for_each_worker([&](int i) {
+      zero_gaps(ctx_.x(i));
+      if (!batches_.contains(i)) ctx_.record_loss(i, kNoTargets);
+    });
+    batches_.clear();
+  }
 
   /// result <- the gradient at `argument`, with weight decay.
   void gradient(int i) {
@@ -57,6 +64,7 @@ class LocalWork {
     local_.update(i, ctx_.gradient(), result.data());
   }
 
+ private:
   /// Undoes what the user's code has written between the tensors, such as noise.
   void zero_gaps(T* vector) const {
     int64_t end = 0;
@@ -67,7 +75,6 @@ class LocalWork {
     std::fill(vector + end, vector + ctx_.layout().size(), T(0));
   }
 
- private:
   /// Writes ctx.gradient(). Only the first gradient of a step counts for the training loss and the running statistics.
   void differentiate(int i, const T* point) {
     if (batches_.contains(i)) {
@@ -113,13 +120,31 @@ class PythonAlgorithm : public Algorithm {
   }
 
   void step() override {
-    work_.begin_step();
     Yield yield = advance(fmt::format("step {} {}", ctx_.step(), ctx_.lr()));
     while (yield.kind != Yield::end_of_step) yield = advance(yield.kind == Yield::mean ? average(yield.bytes) : send(yield.bytes));
-    ctx_.for_each_worker([&](int i) { work_.zero_gaps(ctx_.x(i)); });
+    work_.end_step();
   }
 
   std::string closing_warning() override {
+    const std::string optimizer = warn_of_unused_optimizer(), state = warn_of_unchanged_state();
+    return optimizer.empty() || state.empty() ? optimizer + state : optimizer + "; " + state;
+  }
+
+  PythonProcess* python() override { return &python_; }
+
+ private:
+  /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum. Worker 0's rank reports it.
+  std::string warn_of_unchanged_state() {
+    std::string state;
+    on_all_ranks([&] {
+      if (ctx_.exchange().placement().hosts(0)) std::getline(call("unchanged 0") >> std::ws, state);
+    });
+    if (state.empty()) return "";
+    return fmt::format("worker 0 never changed {}; `s = ...` does not change a state s, but `s.copy_(...)` does", state);
+  }
+
+  /// Collective.
+  std::string warn_of_unused_optimizer() {
     const std::vector<int64_t> uses = ctx_.collect([&](int i) { return has_used_optimizer(i); });
     const Hyperparameters& hyper = ctx_.hyper();
     if (std::ranges::max(uses) > 0 || (hyper.momentum == 0 && !hyper.is_adam)) return "";
@@ -128,9 +153,6 @@ class PythonAlgorithm : public Algorithm {
                        settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
   }
 
-  PythonProcess* python() override { return &python_; }
-
- private:
   /// Collective. Runs every local worker up to its next `yield`. All ranks throw if one fails, or if the workers do not yield alike.
   Yield advance(const std::string& request) {
     std::istringstream reply;

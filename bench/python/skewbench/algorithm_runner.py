@@ -10,16 +10,19 @@ import functools
 import hashlib
 import inspect
 import io
+import itertools
+import os
 import random
 import sys
 import zlib
 from collections.abc import Callable, Generator, Iterator
+from types import ModuleType
 from urllib.parse import unquote
 
 import torch
 from torch import Tensor
 
-from skewbench import Error
+from skewbench import Error, user_sources
 from skewbench.rank import bytes_at, tensor_at
 from skewbench.worker import Mean, Run, Worker, describe_value
 
@@ -87,7 +90,8 @@ class AlgorithmRunner:
         self._messages: dict[int, Message | None] = {}  # None: the worker has ended its step
         self._round = 0
         self._steps_here = 0
-        self._shared = dict(_shared_values(self._function))
+        self._modules = _users_modules()
+        self._shared = dict(_shared_values(self._function, self._modules))
 
     def tensor(self, name: str, offset: str, rows: str, columns: str) -> None:
         """Adds a tensor of the model."""
@@ -105,7 +109,6 @@ class AlgorithmRunner:
         self._round = 0
         self._steps_here += 1
         for number, worker in self._workers.items():
-            worker._calls.clear()
             self._generators[number] = _as_generator(self._function, worker)
         return self._advance(lambda number: None)
 
@@ -141,10 +144,15 @@ class AlgorithmRunner:
         self._generators[int(number)].throw(error)
         raise error
 
+    def unchanged(self, number: str) -> list[str]:
+        """Returns the names of a worker's states that hold one number, and that no step has written."""
+        return [", ".join(f"w.state({name!r})" for name in self._workers[int(number)]._unchanged)]
+
     def serialise(self, number: str) -> list[int]:
         """Prepares a worker's state for write(), and returns its length in words."""
         file = io.BytesIO()
-        torch.save(self._workers[int(number)]._state, file)
+        worker = self._workers[int(number)]
+        torch.save((worker._state, worker._unchanged), file)
         content = file.getvalue()
         self._serialised = bytearray(len(content).to_bytes(WORD, "little") + content + bytes(-len(content) % WORD))
         return [len(self._serialised) // WORD]
@@ -158,7 +166,8 @@ class AlgorithmRunner:
         saved = bytearray(int(words) * WORD)
         torch.frombuffer(saved, dtype=torch.uint8).copy_(bytes_at(address, len(saved)))
         content = saved[WORD : WORD + int.from_bytes(saved[:WORD], "little")]
-        self._workers[int(number)]._state.update(torch.load(io.BytesIO(content), weights_only=True))
+        state, unchanged = torch.load(io.BytesIO(content), weights_only=True)
+        vars(self._workers[int(number)]).update(_state=state, _unchanged=unchanged)
 
     def _advance(self, received: Callable[[int], object]) -> list[int]:
         reply = []
@@ -199,7 +208,7 @@ class AlgorithmRunner:
         is_power_of_two = self._steps_here & (self._steps_here - 1) == 0
         if not is_power_of_two and self._steps_here % 64 != 0:
             return
-        for name, value in _shared_values(self._function):
+        for name, value in _shared_values(self._function, self._modules):
             if self._shared.get(name) != value:
                 raise Error(
                     f"the algorithm changes `{name}`, which the workers of a rank share and no checkpoint holds; "
@@ -209,11 +218,13 @@ class AlgorithmRunner:
 
 def _as_generator(function: Callable, worker: Worker) -> Generator:
     """An algorithm that never communicates may be a plain function."""
+    worker._begin_step()
     result = function(worker)
     if inspect.isgenerator(result):
         result = yield from result
     if result is not None:
         raise Error(f"algorithm() returns {describe_value(result)}, which would be ignored; assign the model to w.x")
+    worker._end_step()
 
 
 def _check_logs(names: object) -> tuple[str, ...]:
@@ -223,15 +234,31 @@ def _check_logs(names: object) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def _shared_values(function: Callable) -> Iterator[tuple[str, object]]:
-    """Yields the name and a summary of each variable that outlives a call of the function."""
+def _shared_values(function: Callable, modules: list[ModuleType]) -> Iterator[tuple[str, object]]:
+    """Yields the name and a summary of each variable that outlives a call of the function, also in the modules."""
     while isinstance(function, functools.partial):
         yield from ((name, _summary(value)) for name, value in function.keywords.items())
         function = function.func
     yield "algorithm", _summary(function)
-    for name, value in getattr(function, "__globals__", {}).items():
+    yield from _variables(getattr(function, "__globals__", {}), "")
+    for module in modules:
+        yield from _variables(vars(module), f"{module.__name__}.")
+
+
+def _variables(namespace: dict[str, object], prefix: str) -> Iterator[tuple[str, object]]:
+    for name, value in list(namespace.items()):
         if not name.startswith("__"):
-            yield name, _summary(value)
+            yield prefix + name, _summary(value)
+
+
+def _users_modules() -> list[ModuleType]:
+    """Returns the imported modules that belong to no library. PyTorch is one, wherever it was built."""
+    modules = []
+    for name, module in list(sys.modules.items()):
+        file = vars(module).get("__file__") if type(module) is ModuleType else None
+        if file and not name.startswith("torch") and os.path.isabs(file) and user_sources.is_users(file):
+            modules.append(module)
+    return modules
 
 
 def _summary(value: object, depth: int = 4) -> object:
@@ -244,7 +271,7 @@ def _summary(value: object, depth: int = 4) -> object:
         return hash(value.getstate())
     if type(value).__module__.startswith("numpy"):
         return _numpy_summary(value)
-    if isinstance(value, (bool, int, float, str)):
+    if isinstance(value, (bool, int, float, str, itertools.count)):
         return repr(value)
     if depth == 0 or inspect.ismodule(value) or type(value).__module__ == "logging":
         return None

@@ -48,6 +48,7 @@ class Worker:
     bytes when a vector is sent. They stay zero in `x`, and tensors() leaves them out.
 
     Attributes:
+        x: its parameters. Change them in place, or assign to them. An assignment leaves the earlier tensor as it was.
         id: from 0 to workers - 1.
         samples: the number of its training samples.
         statistics: batch norm's running statistics, as a flat tensor that may be empty. Change it in place.
@@ -57,19 +58,19 @@ class Worker:
     def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
         parameters = len(run.argument)
         vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=())
-        vars(self).update(_run=run, _x=vector[:parameters], _logged=logged, _state={}, _calls=set())
+        vars(self).update(_run=run, _logged=logged, _state={}, _calls=set())
+        vars(self).update(_model=vector[:parameters])  # the rank's memory, of which `x` is a copy during a step
+        vars(self).update(_unchanged={})  # the states that still hold the one number they began with
 
     def __setattr__(self, name: str, value: object) -> None:
         if name not in ("x", "statistics"):
             raise Error(f"w.{name} cannot be set; keep a value between steps in w.state({name!r})")
         target = getattr(self, name)
         _require_like(target, value, f"w.{name}")
-        target.copy_(value.detach())
-
-    @property
-    def x(self) -> Tensor:
-        """The worker's parameters. Change them in place, or assign to them."""
-        return self._x.detach()  # requires_grad_() or set_() must not outlive this view
+        if name == "statistics":
+            target.copy_(value.detach())
+        elif value is not target:  # `w.x += step` assigns too
+            vars(self)["x"] = value.detach().to(self._model.dtype, copy=True)
 
     @property
     def workers(self) -> int:
@@ -107,8 +108,8 @@ class Worker:
         """
         if at is None:
             self._once("w.gradient()", "pass the point to use it again")
-            at = self._x
-        _require_like(self._x, at, "the point of w.gradient()")
+            at = self.x
+        _require_like(self._model, at, "the point of w.gradient()")
         self._run.argument.copy_(at.detach())
         return self._ask("gradient")
 
@@ -121,9 +122,10 @@ class Worker:
             Error: if `gradient` is not like `x`, or at the second call in a step.
         """
         self._once("w.local_step()", "take one optimiser step")
+        self._store_model()
         if gradient is None:
             return self._ask("local_step")
-        _require_like(self._x, gradient, "the gradient of w.local_step()")
+        _require_like(self._model, gradient, "the gradient of w.local_step()")
         self._run.argument.copy_(gradient.detach())
         return self._ask("step_along")
 
@@ -136,8 +138,10 @@ class Worker:
             raise Error(f"w.state() needs a name, not {describe_value(name)}")
         if name not in self._state:
             if initial is None:
-                initial = torch.zeros_like(self._x)
-            self._state[name] = torch.as_tensor(initial).detach().clone()
+                initial = torch.zeros_like(self._model)
+            state = self._state[name] = torch.as_tensor(initial).detach().clone()
+            if state.layout == torch.strided and state.numel() > 0:
+                self._unchanged[name] = state.flatten()[0].item()
         return self._state[name]
 
     def mean(self, *tensors: Tensor) -> Mean:
@@ -160,11 +164,27 @@ class Worker:
 
     def tensors(self, vector: Tensor) -> dict[str, Tensor]:
         """Returns the model's tensors in a vector by name, as views [rows, columns]. A filter is a row."""
-        _require_like(self._x, vector, "the vector of w.tensors()")
+        _require_like(self._model, vector, "the vector of w.tensors()")
         views = {}
         for name, (offset, rows, columns) in self._run.tensors.items():
             views[name] = vector[offset : offset + rows * columns].view(rows, columns)
         return views
+
+    def _begin_step(self) -> None:
+        self._calls.clear()
+        vars(self)["x"] = self._model.clone()
+
+    def _end_step(self) -> None:
+        self._store_model()
+        del vars(self)["x"]
+        for name, number in list(self._unchanged.items()):
+            state = self._state[name]
+            if state._version > 0 or (state != number).any():
+                del self._unchanged[name]
+
+    def _store_model(self) -> None:
+        _require_like(self._model, self.x, "w.x")
+        self._model.copy_(self.x.detach())
 
     def _once(self, call: str, advice: str) -> None:
         if call in self._calls:

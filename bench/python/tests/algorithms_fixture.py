@@ -63,6 +63,14 @@ def everything(w):
     w.log("length", len(w.x))
 
 
+def idle_and_forgetful(w):
+    """Only worker 0 computes a gradient, in every second step. Its momentum is lost."""
+    momentum = w.state("momentum")
+    if w.id == 0 and w.step % 2 == 0:
+        momentum = 0.9 * momentum + w.gradient()
+    yield momentum
+
+
 def one_ends_early(w):
     if w.id < 6 or w.step < 2:
         yield w.x

@@ -1,6 +1,8 @@
 """Tests --algorithm FILE.py: against the algorithms in C++, and on wrong input."""
 
 import re
+import sys
+import types
 import zlib
 from pathlib import Path
 
@@ -57,6 +59,7 @@ class WithATask(RunTest):
         whole = results_file.read_run(self.folder / "whole.h5")
         self.assertIn(f"/algorithms_fixture.py@{zlib.crc32(FILE.read_bytes()):08x}:rule=everything/", whole.case)
         self.assertIn("--momentum 0.9 had no effect", whole.environment["warning"])
+        self.assertNotIn("never changed", whole.environment["warning"])
         self.assertLess(whole.rows["loss_of_average"][-1], whole.rows["loss_of_average"][0])
         np.testing.assert_array_equal(whole.recorded["logged_count"][:, 4], [np.nan, 20, 40])
         self.assertFalse(whole.recorded["logged_gaps"][-1].any())  # although the algorithm adds noise there
@@ -75,6 +78,15 @@ class WithATask(RunTest):
         self.assertEqual(process.returncode, 42, output)
         self.assertIn("resuming after step", self.run_train(again, 1, out))
         self.assert_same_bits(contents(out)[0], contents(self.folder / "whole.h5")[0])
+
+
+class Slips(RunTest):
+    def test_steps_without_a_gradient_have_no_loss_and_a_lost_state_is_named(self):
+        options = {**SMALL, "dataset": "synthetic:4x4x1,4,84,40", "model": "logistic", "norm": "none"}
+        self.run_train({**options, "algorithm": f"{FILE}:rule=idle_and_forgetful"}, 1, self.folder / "idle.h5")
+        run = results_file.read_run(self.folder / "idle.h5")
+        self.assertAlmostEqual(run.rows["train_loss"][-1], np.log(4), places=5)  # the model stays at zero
+        self.assertIn("never changed w.state('momentum')", run.environment["warning"])
 
 
 class Refusals(TrainTest):
@@ -132,6 +144,34 @@ def take_steps(source, steps=1):
     runner._workers[0] = Worker(run, 0, 100, torch.zeros(16), torch.zeros(1))
     for step in range(steps):
         runner.step(step, 0.1)
+    return runner
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "old = w.x; w.x = old + 1; w.x += w.x - old",
+        "w.x.data = w.x + 2",
+        "x = w.x; w.x += 1; x += 1",
+        "kept = w.x + 1; w.x = kept; w.x += kept; w.x *= kept",
+    ],
+)
+def test_the_model_changes_as_any_tensor_would(body):
+    worker = take_steps(f"def algorithm(w): {body}")._workers[0]
+    assert worker._model.tolist() == [2] * 16
+
+
+def test_only_states_that_no_step_writes_count_as_unchanged():
+    body = "w.state('lost', 1.0); w.state('reset').zero_(); w.state('raw').data += 1; w.state('mask', torch.rand(3))"
+    assert take_steps(f"def algorithm(w): {body}").unchanged("0") == ["w.state('lost')"]
+
+
+def test_a_global_of_an_imported_module_is_refused(tmp_path, monkeypatch):
+    module = types.ModuleType("imported")
+    module.__file__, module.calls = str(tmp_path / "imported.py"), 0
+    monkeypatch.setitem(sys.modules, "imported", module)
+    with pytest.raises(Error, match="changes `imported.calls`"):
+        take_steps("import imported\ndef algorithm(w): imported.calls += 1")
 
 
 @pytest.mark.parametrize(
@@ -165,6 +205,7 @@ def test_a_slip_gets_a_sentence(body, sentence):
         "kept = torch.Generator()\ndef algorithm(w): torch.rand(1, generator=kept)",
         "kept = numpy.random.default_rng(1)\ndef algorithm(w): kept.random()",
         "kept = random.Random(1)\ndef algorithm(w): kept.random()",
+        "import itertools\nkept = itertools.count()\ndef algorithm(w): next(kept)",
         "class Kept: calls = 0\ndef algorithm(w): Kept.calls += 1",
         "def algorithm(w, kept=[]): kept.append(1)",
         "def algorithm(w): algorithm.calls = w.step",
