@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
+from torch.utils.weak import WeakIdKeyDictionary
 
 from skewbench import model_outputs
 from skewbench.loss_terms import TermWatcher, is_transformed, name_of
@@ -21,6 +22,7 @@ from skewbench.loss_terms import TermWatcher, is_transformed, name_of
 EQUAL_SCORE = 0.5  # valid as a logit and as a probability
 # What reaches the loss only through one of these calls is a feature and not a score.
 _LAYERS = ("linear", "bilinear", "matmul", "mm", "bmm", "addmm", "einsum", "cdist", "conv1d", "conv2d", "conv3d")
+_COMPARISONS = ("cross_entropy", "nll_loss", "softmax", "log_softmax", "logsumexp", "multi_margin_loss")  # of classes
 
 
 class Place(NamedTuple):
@@ -78,20 +80,41 @@ class OriginWatcher(TermWatcher):
 
 
 class EqualScores(torch.overrides.TorchFunctionMode):
-    """Puts equal scores in the place of the result of the call `origin`, and hides what would blur their gradient."""
+    """Puts equal scores in the place of the result of the call `origin`, and hides what would blur their gradient.
+
+    Attributes:
+        is_mixed: whether something learned has made the scores unequal before the loss compared them, as a second head
+            or a bias does. They are then only a part of the prediction.
+    """
 
     def __init__(self, origin: int | None, noise: float) -> None:
         super().__init__()
         self._origin = origin
         self._noise = noise
         self._calls = 0
+        self._sources = WeakIdKeyDictionary()  # of a tensor: "scores", "learned" or both
         self.leaf = None
+        self.is_mixed = False
+
+    def keep(self, output: Tensor) -> Tensor:
+        """Returns another output of the model, and notes that it is learned."""
+        self._sources[output] = {"learned"}
+        return output
+
+    def _sources_of(self, arguments: object) -> set[str]:
+        sources = set()
+        for tensor in model_outputs.tensors_of(arguments).values():
+            sources.update(self._sources.get(tensor, ()))
+            if isinstance(tensor, nn.Parameter) and tensor.requires_grad:
+                sources.add("learned")
+        return sources
 
     def replace(self, scores: Tensor) -> Tensor:
         """Returns the substitute. From here on, gradients are recorded."""
         self.leaf = torch.full_like(scores, EQUAL_SCORE)
         if self._noise:
             self.leaf += self._noise * torch.arange(scores.numel(), device=scores.device).sin().view(scores.shape)
+        self._sources[self.leaf] = {"scores"}
         torch.set_grad_enabled(True)
         return self.leaf.requires_grad_()
 
@@ -100,14 +123,25 @@ class EqualScores(torch.overrides.TorchFunctionMode):
         options = dict(options or {})
         if name == "cross_entropy":
             options["label_smoothing"] = 0.0  # with class weights, it can outweigh the target
+        if name in _COMPARISONS and self._sources_of(arguments[:1]) == {"scores", "learned"}:
+            self.is_mixed |= not _are_equal_scores(arguments[0])
         result = function(*arguments, **options)
-        if self.leaf is not None:
-            return result.detach() if name in (*_LAYERS, "kl_div") else result  # kl_div pulls towards a teacher
-        if _may_be_scores(result):
+        sources = self._sources_of([*arguments, options])
+        if self.leaf is None and _may_be_scores(result):
             self._calls += 1
             if self._calls == self._origin:
-                return self.replace(result).clone()  # the model may go on in place
+                result, sources = self.replace(result).clone(), {"scores"}  # the model may go on in place
+        elif self.leaf is not None and name in (*_LAYERS, "kl_div"):  # kl_div pulls towards a teacher
+            result, sources = result.detach(), sources - {"scores"}
+        if sources:
+            for tensor in model_outputs.tensors_of(result).values():
+                self._sources[tensor] = sources
         return result
+
+
+def _are_equal_scores(scores: Tensor) -> bool:
+    """Returns whether they are equal along an axis that may be that of the classes."""
+    return scores.dim() > 0 and any(not scores.diff(dim=axis).any() for axis in (min(1, scores.dim() - 1), -1))
 
 
 def _may_be_scores(value: object) -> bool:
@@ -128,14 +162,16 @@ def _is_subsequence(classes: Tensor, target: Tensor) -> bool:
 def _confirms(target: Tensor, found: Predictions) -> bool:
     """Returns whether the classes that the loss wants are those of a tensor of the batch, in the same order."""
     positions, classes = len(found.is_counted), found.scores.shape[1]
-    if target.is_floating_point() or target.dim() == 0 or target.numel() == positions * classes:
+    has_fractions = target.is_floating_point() and bool(target.frac().any())
+    if has_fractions or target.dim() == 0 or target.numel() == positions * classes:
         return False  # regression, or several labels for each sample
     for ordered in (target, target.transpose(0, min(1, target.dim() - 1))):  # the time may come first
-        ordered = ordered.flatten().long()
-        ordered = ordered[(ordered >= 0) & (ordered < classes)]
-        has_scores_for_all = len(ordered) <= positions + len(target)  # a shift drops one target of each sample
-        if has_scores_for_all and _is_subsequence(found.target, ordered):
-            return True
+        for first_class in (0, 1):
+            labels = ordered.flatten().long() - first_class
+            labels = labels[(labels >= 0) & (labels < classes)]
+            has_scores_for_most = len(labels) <= 2 * positions  # a shift drops some targets of each sample
+            if has_scores_for_most and _is_subsequence(found.target, labels):
+                return True
     return False
 
 

@@ -18,7 +18,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.modules.batchnorm import _NormBase
 
-from skewbench import Error
+from skewbench import Error, loss_terms, module_state
 from skewbench.module_state import Modes, Snapshot, are_equal, counting_writes_to_data, joined, listed, summary
 from skewbench.vector_entries import Counter, Parameter, Statistic
 
@@ -84,6 +84,7 @@ class FlatModule:
         first = [entry.initial for entry in self._parameters]
         second = [_nearby(value, generator) for value in first]
         self._discover(first, second, *probes)
+        self._check_outside(modules, second, probes[0])
         self._constants = [saved for key, saved in self._snapshot.tensors.items() if key not in self._written]
         steps = [(first, probes[0]), (second, probes[0]), (first, probes[1]), (second, probes[0])]
         self._verify(steps, [entry.initial for entry in self._statistics])
@@ -189,8 +190,21 @@ class FlatModule:
         self._reset()
         for name, is_integer in counters.items():
             self._statistics.append(Counter(name, *self._snapshot.numbers[name], is_integer, first[0].device))
-        self._observe(second, batch, is_training=False)
-        self._reset()
+
+    def _check_outside(self, roots: dict[str, object], parameters: list[Tensor], batch: Replay) -> None:
+        """Runs the first evaluations. Raises Error for caches and counters that no reset reaches."""
+
+        def run(is_training, watcher=None):
+            def loss(samples, is_training):
+                with loss_terms.watching(watcher):
+                    return batch.loss(samples, is_training)
+
+            self._observe(parameters, Replay(batch.load, loss), is_training)
+            self._reset()
+
+        tensors = {entry.name: entry.tensor for entry in self._parameters}
+        module_state.refuse_caches(tensors, lambda watcher: run(False, watcher))
+        module_state.refuse_counters([*roots.values(), *(layer for _, layer in self._layers())], lambda: run(True))
 
     def _is_cache(self, entry: Statistic, before: list[float]) -> bool:
         """Follows a repeated batch. Recognises tables that a layer recomputes when it notes a new length."""
@@ -283,7 +297,8 @@ class FlatModule:
         if names:
             raise Error(
                 f"the model carries {listed(names)} from one batch to the next, which a rank's workers would share; "
-                "compute it anew in each forward(), or keep it in a buffer of fixed shape that every batch writes to"
+                "compute it anew in each forward(), remove it if it is only a log, or use register_buffer() with a "
+                "fixed shape and let every training batch write to it, if only with add_(0)"
             )
 
     def _agree(self, a: list[float], b: list[float]) -> bool:

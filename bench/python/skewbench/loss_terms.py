@@ -23,21 +23,26 @@ _ELEMENTWISE_LOSSES = (
     *("binary_cross_entropy", "binary_cross_entropy_with_logits", "soft_margin_loss", "kl_div"),
 )
 _DIVISIONS = ("div", "truediv", "itruediv", "idiv", "true_divide", "divide")
+_NONLINEAR = ("sqrt", "square", "pow", "exp", "log", "log10", "abs")
 _LINEAR = ("add", "radd", "iadd", "sub", "isub", "rsub", "mul", "rmul", "imul", "neg", "to", "float", *_DIVISIONS)
 
 
 class Term(NamedTuple):
-    """A summand of a loss. `value` is a sum over the batch, divided by `divisor`."""
+    """A summand of a loss. `value` is a sum over the batch, divided by `divisor`.
+
+    It is not linear if it is a function of a mean, such as the root. Its values for two batches then do not add up.
+    """
 
     value: float
     divisor: float = 1.0
+    is_linear: bool = True
 
     def scaled(self, factor: float) -> Term:
-        return Term(self.value * factor, self.divisor)
+        return self._replace(value=self.value * factor)
 
     def divided(self, number: float) -> Term:
         if number != 0:
-            return Term(self.value / number, self.divisor * number)
+            return Term(self.value / number, self.divisor * number, self.is_linear)
         if self.value == 0:
             return Term(math.nan, 0.0)
         return Term(math.nan)
@@ -143,6 +148,8 @@ class TermWatcher(TorchFunctionMode):
         if not operands:
             return [Term(value, _divisor(name, arguments, options))]
         terms = _arithmetic(name, *operands)
+        if name in _NONLINEAR and math.isfinite(value) and any(term.divisor != 1 for term in terms):
+            return [Term(value, is_linear=False)]
         total = sum(term.value for term in terms)
         rounding = 0.02 * sum(abs(term.value) for term in terms)  # of bfloat16
         is_exact = name in _LINEAR and abs(total - value) <= rounding

@@ -1,21 +1,26 @@
-"""Records all that a user's modules hold, so that each batch can start from the state of a fresh module."""
+"""Records all that a user's modules hold, so that each batch can start from the state of a fresh module.
+
+Caches and counters in classes, global variables and closures cannot be put back, and are refused.
+"""
 
 from __future__ import annotations
 
 import collections
 import contextlib
+import inspect
 import operator
 import random
 import sys
 import types
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 import torch
 from torch import Tensor, nn
 from torch.nn.utils import parametrize
+from torch.overrides import TorchFunctionMode
 from torch.utils.data import Dataset
 
-from skewbench import Error
+from skewbench import Error, model_outputs
 
 COMPARED_ELEMENTS = 4096  # of a constant, after each batch: a frozen backbone is too large to compare in full
 _CONTAINERS = (dict, list, set, collections.deque)
@@ -191,7 +196,7 @@ class _SavedContainer:
         if not self._holds_attributes:
             return {self._name: self.container}
         before = dict(zip(self._members, self._values))
-        keys = [key for key in {**before, **self.container} if self.container.get(key) is not before.get(key)]
+        keys = [key for key in {**before, **self.container} if not _is_same(self.container.get(key), before.get(key))]
         return {joined(self._name, key): self.container.get(key) for key in keys}
 
     def restore(self) -> None:
@@ -203,6 +208,10 @@ class _SavedContainer:
             self.container.update(self._members)
         else:
             self.container.extend(self._members)
+
+
+def _is_same(a: object, b: object) -> bool:
+    return a is b or (type(a) is type(b) and type(a) in (int, float, str) and a == b)
 
 
 class Snapshot:
@@ -323,3 +332,57 @@ def _is_plain_object(value: object) -> bool:
     if isinstance(value, (type, types.FunctionType, types.MethodType, types.ModuleType, Dataset)):
         return False
     return hasattr(value, "__dict__") and type(value).__module__.partition(".")[0] not in _LIBRARIES
+
+
+class _Operands(TorchFunctionMode):
+    """Collects the ids of the tensors from which others are computed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.ids = set()
+
+    def __torch_function__(self, function, types, arguments=(), options=None):
+        result = function(*arguments, **(options or {}))
+        if torch.is_tensor(result):
+            self.ids.update(map(id, model_outputs.tensors_of([*arguments, options]).values()))
+        return result
+
+
+def refuse_caches(parameters: dict[str, Tensor], evaluate: Callable[[TorchFunctionMode], None]) -> None:
+    """Raises Error if only the first of two equal evaluations uses a parameter. None may have come before."""
+    first, second = _Operands(), _Operands()
+    for operands in (first, second):
+        evaluate(operands)
+    cached = [name for name, tensor in parameters.items() if id(tensor) in first.ids - second.ids]
+    if cached:
+        raise Error(
+            f"evaluation keeps what it computed from {listed(cached)} in a class, a global variable or a closure, "
+            "which a rank's workers would share; keep it in an attribute of the module instead"
+        )
+
+
+def _numbers_around(callables: Iterable[object]) -> dict[str, float]:
+    """Returns the numbers in their classes, and in the globals and closures that they or their forward() name."""
+    variables = {}
+    for each in callables:
+        for base in type(each).__mro__:
+            variables.update((f"{base.__name__}.{key}", value) for key, value in vars(base).items())
+        function = vars(type(each)).get("forward") if isinstance(each, nn.Module) else each
+        with contextlib.suppress(TypeError, ValueError):  # no Python function, or an empty cell
+            found = inspect.getclosurevars(function)
+            variables.update({**found.globals, **found.nonlocals})
+    return {name: value for name, value in variables.items() if type(value) in (int, float)}
+
+
+def refuse_counters(callables: list[object], train: Callable[[], None]) -> None:
+    """Raises Error if a repeated batch changes a number around these layers or losses. It may matter only later."""
+    train()
+    before = _numbers_around(callables)
+    train()
+    after = _numbers_around(callables)
+    counters = [name for name, value in before.items() if abs(after.get(name, value) - value) > 0]
+    if counters:
+        raise Error(
+            f"each batch changes {listed(counters)} in a class, a global variable or a closure, "
+            "which a rank's workers would share; keep it in an attribute of the module instead"
+        )

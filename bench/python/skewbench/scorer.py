@@ -49,11 +49,13 @@ class _Observation:
         self.rounding = torch.finfo(result.loss.dtype).eps
         self.output = result.output
         self.terms = self._watcher.terms_of(result.loss)
+        self.is_linear = all(term.is_linear for term in self.terms)
         if len(self.terms) < 2:
             self.terms = [Term(self.loss, self.terms[0].divisor if self.terms else 1)]
         self.is_empty = loss_terms.has_no_targets(self.terms)
         self.predictions = None
         self.counted = 0
+        self._mixed = set()  # the paths of outputs that are only a part of a prediction
 
     def gradient(self, path: model_outputs.Path, noise: float) -> Tensor | None:
         """Returns the loss's gradient at equal scores in the place of an output, or None if it has none."""
@@ -62,6 +64,8 @@ class _Observation:
         try:
             with torch.no_grad():
                 loss, substitute = self._loss_with(equal, path)
+            if equal.is_mixed and not noise:
+                self._mixed.add(path)
             (gradient,) = torch.autograd.grad(loss, equal.leaf)
             in_order_of_leaf = torch.empty_like(equal.leaf).copy_(gradient)
             return in_order_of_leaf.as_strided(substitute.shape, substitute.stride())
@@ -72,7 +76,9 @@ class _Observation:
         if self._task.loss is None:
             result = self._forward(self._load()[0], is_training=False, watcher=equal)
             return result.loss, model_outputs.tensors_of(result.output)[path]
-        output = model_outputs.map_tensors(lambda at, each: equal.replace(each) if at == path else each, self.output)
+        output = model_outputs.map_tensors(
+            lambda at, each: equal.replace(each) if at == path else equal.keep(each), self.output
+        )
         with loss_terms.watching(equal):
             return self._task.loss(output, _clone(self.target)), equal.leaf
 
@@ -80,7 +86,7 @@ class _Observation:
         """Sets `predictions` and `counted`. Returns False if the loss does not show the targets of this batch."""
         scores = model_outputs.tensors_of(self.output).get(place.path)
         gradient = self.gradient(place.path, 0) if scores is not None and scores.dim() > place.axis else None
-        if gradient is not None:
+        if gradient is not None and place.path not in self._mixed:
             self.predictions = class_scores.read_gradient(scores, gradient, place.axis, self.targets)
         if self.predictions is None:
             return self.is_empty or self.loss == 0
@@ -164,13 +170,19 @@ class Scorer:
         whole = self._observe(loader(probes[0] + probes[1]))
         if "accuracy" not in task.metrics:
             self._place = class_scores.find_place(whole.output, whole.targets, whole.gradient)
-        if self._place:
-            whole.read_scores(self._place)
-        elif not task.metrics:
+        if self._place and not whole.read_scores(self._place):
+            self._place = None
+        if not self._place and not task.metrics:
             self.notes.append(
                 f"no accuracy, as the loss does not show which outputs are class scores; {HOW_TO_GET_ACCURACY}"
             )
-        self._choose_weights(whole, [self._observe(loader(indices)) for indices in probes])
+        parts = [self._observe(loader(indices)) for indices in probes]
+        self._choose_weights(whole, parts)
+        if whole.counted > sum(part.counted for part in parts):
+            self.notes.append(
+                "the loss counts more targets in one batch than in its parts, so the accuracy depends on eval_batch "
+                "(let collate= pad the targets with a value that the loss ignores, such as -100)"
+            )
         self.has_accuracy = self._place is not None or "accuracy" in task.metrics
         self.adds_up = not task.metrics and (self._rule != "divisors" or len(self._divided) == 1)
         self._reset()
@@ -208,7 +220,7 @@ class Scorer:
                 sums.add(part.weighted(self._rule, self._divided))
             total, weight = sums.total()
             expected = whole.loss if self._rule == "sum" else whole.loss * weight
-            if math.isclose(total, expected, rel_tol=max(1e-4, whole.rounding)):
+            if whole.is_linear and math.isclose(total, expected, rel_tol=max(1e-4, whole.rounding)):
                 if self._rule == "sum":
                     self.notes.append("the loss is a sum over the batch; the test loss is that sum per sample")
                 return

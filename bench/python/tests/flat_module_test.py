@@ -194,6 +194,34 @@ class SharingTest(TaskTest):
             with self.assertRaisesRegex(Error, re.escape(message), msg=message):
                 Worker(model, **options).gradient()
 
+    def test_caches_and_counters_outside_the_module_are_refused_by_name(self):
+        norm_of = functools.cache(lambda layer: layer.weight.norm())
+
+        class Counting(nn.Linear):
+            calls = 0
+
+            def forward(self, x):
+                Counting.calls += 1
+                return super().forward(x) * (1 if Counting.calls < 1000 else 2)
+
+        cached = after(
+            lambda m, x: m.gain.weight.norm() if m.training else norm_of(m.gain), gain=nn.Linear(2, 2, False)
+        )
+        self.assertRaisesRegex(Error, "computed from gain.weight", Worker, cached)
+        self.assertRaisesRegex(Error, "changes Counting.calls", Worker, Counting(6, 3))
+
+    def test_a_schedule_that_evaluation_would_miss_is_refused_at_its_first_change(self):
+        def halve_late(m, x):
+            if m.training:
+                m.steps += 1
+                m.heat = 0.5 ** (m.steps // 10)
+            return m.heat
+
+        worker = Worker(after(halve_late, steps=0, heat=1.0))
+        worker.gradient()
+        worker.x[worker.ranges["steps"]] = 9
+        self.assertRaisesRegex(Error, "carries heat", worker.gradient)
+
 
 class UnsetBufferTest(TaskTest):
     def test_quantisation_aware_training(self):

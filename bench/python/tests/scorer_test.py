@@ -22,6 +22,7 @@ TOKENS = torch.randint(CLASSES, (COUNT, CLASSES))
 LABELS = torch.where(torch.rand(COUNT, CLASSES) < 0.7, (TOKENS + 1) % CLASSES, TOKENS)
 PADDED = LABELS.masked_fill(torch.arange(CLASSES) >= torch.arange(COUNT)[:, None] // 5 - 1, -100)  # the first 10: all
 WEIGHTS = torch.tensor([1.0, 90, 2, 5, 0.5, 3])
+HEAD = nn.Parameter(TABLE.clone())
 
 
 class Net(nn.Module):
@@ -82,6 +83,7 @@ WITH_ACCURACY = {
     "log-probabilities": (lambda s: s.log_softmax(-1).mT, F.nll_loss),
     "probabilities": (lambda s: s.softmax(-1).mT, lambda p, y: F.nll_loss(p.log(), y)),
     "temperature and prior": (same, lambda s, y: entropy(s / 4 + WEIGHTS.log(), y)),
+    "margin": (same, lambda s, y: entropy(s - F.one_hot(y.clamp(min=0), CLASSES), y)),
     "by hand": (same, by_hand),
     "focal": (same, lambda s, y: by_hand(s, y, power=2)),
     "distillation": (same, distilled),
@@ -130,6 +132,7 @@ WITHOUT_ACCURACY = {
     "equal heads": (lambda s: (s, s.flip(2)), lambda out, y: entropy(out[0], y) + entropy(out[1], y)),
     "features": (same, lambda s, y: entropy(F.linear(s, TABLE), y)),
     "some classes": (lambda s: torch.cat([s, 2 * s], 2), lambda s, y: entropy(s[..., :CLASSES], y)),
+    "sum of heads": (lambda s: (s, F.linear(s, HEAD)), lambda out, y: entropy(out[0] + 0.1 * out[1], y)),
     "hardest": (same, lambda s, y: entropy(s, y, reduction="none").view(y.shape).topk(2).values.mean()),
 }
 
@@ -149,6 +152,38 @@ def test_a_sum_is_reported_per_sample_and_a_loss_that_is_no_mean_is_named():
     assert "per sample" in runner.notes[0]
     runner, _ = start(Net(), lambda s, y: entropy(s, y).sqrt(), LABELS)
     assert "depends on eval_batch" in runner.notes[0]
+
+
+def test_a_function_of_a_mean_is_named_even_where_it_is_still_linear():
+    runner, _ = start(Net(), lambda s, y: (entropy(s, y) - 0.01).abs() + 0.01, LABELS)
+    assert "depends on eval_batch" in runner.notes[0]
+
+
+def test_padding_that_counts_as_targets_is_named():
+    def collate(samples):
+        return [F.pad(torch.stack(column), (0, len(samples))) for column in zip(*samples)]
+
+    assert "the accuracy depends on eval_batch" in start(Net(), entropy, LABELS, collate=collate)[0].notes[-1]
+
+
+def test_labels_from_one_labels_as_floats_and_scores_that_the_model_has_shifted():
+    for output, loss, target in (
+        (same, lambda s, y: entropy(s, y - 1), LABELS + 1),
+        (same, lambda s, y: entropy(s, y.long()), LABELS.float()),
+        (lambda s: s[:, :-2], lambda s, y: entropy(s, y[:, 2:]), LABELS.roll(2, 1)),
+    ):
+        scores = output(TABLE[TOKENS])
+        assert evaluate(*start(Net(output), loss, target), 7)[1] == accuracy_of(scores, LABELS[:, : scores.shape[1]])
+
+
+def test_a_learned_temperature_keeps_the_accuracy_and_a_learned_bias_ends_it_once_it_matters():
+    model = Net()
+    runner, x = start(model, lambda s, y: entropy(s * model.table[0, 1], y), LABELS)
+    assert evaluate(runner, x, 7)[1] == accuracy_of(TABLE[TOKENS], LABELS)
+    model = Net(scale=0)
+    runner, _ = start(model, lambda s, y: entropy(s + model.table[0], y), LABELS)
+    with pytest.warns(UserWarning, match="no accuracy"):
+        assert math.isnan(evaluate(runner, TABLE.flatten(), 7)[1])
 
 
 def test_one_hot_targets_and_a_model_that_uses_vmap():
