@@ -49,7 +49,7 @@ def driver_problem(options, folder):
     for file in re.findall(r"--(?:task|algorithm)[ =]([\w/]+\.py)", " ".join(options)):
         write_file(folder / file, "")
     done = subprocess.run([program("train"), *options, "--show-case"], cwd=folder, capture_output=True, text=True)
-    reads_own_file = any("file:" in option or option.endswith(".csv") for option in options)  # which the reader has made earlier
+    reads_own_file = any("file:" in option or option.endswith(".csv") for option in options)  # made earlier
     if done.returncode == 0 or (reads_own_file and re.search("missing|No such file|does not exist", done.stderr)):
         return ""
     return done.stderr.strip()
