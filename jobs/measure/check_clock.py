@@ -27,7 +27,7 @@ METHODS = {
     "all-reduce": "--algorithm all_reduce_sgd --topology complete",
 }
 SETTINGS = (  # workers, eager limit, runs
-    (HOSTS, EAGER_LIMIT, 5),
+    (HOSTS, EAGER_LIMIT, 2),
     (HOSTS, None, 1),
     (8 * HOSTS, EAGER_LIMIT, 1),
 )
@@ -85,12 +85,15 @@ def check(cluster: hosts.Hosts, folder: Path) -> None:
 
 
 @click.command()
-@click.option("--rate", default="50mbit", help="Of each link in each direction. [50mbit]")
-def main(rate: str) -> None:
-    """Print predicted and measured step times on four shaped hosts. Needs root and about two minutes."""
+@click.option("--rate", default="20mbit", help="Of each link in each direction. [20mbit]")
+@click.option("--tcp", metavar="NAME", help="TCP's congestion control, such as cubic or bbr. [the kernel's]")
+def main(rate: str, tcp: str | None) -> None:
+    """Print predicted and measured step times on four shaped hosts. Needs root and a few minutes."""
     launch.catch_signals()  # exits through launch.run(), which ends the ranks
     try:
         with hosts.Hosts(HOSTS, rate) as cluster, tempfile.TemporaryDirectory() as folder:
+            if tcp:
+                cluster.control_congestion(tcp)
             check(cluster, Path(folder))
     except Error as error:
         sys.exit(f"check_clock: {error}")

@@ -145,6 +145,11 @@ class Hosts:
             self._run(name, f"tc qdisc replace dev eth0 {bucket}")
             self._run("switch", f"tc qdisc replace dev {name} {bucket}")
 
+    def control_congestion(self, algorithm: str) -> None:
+        """Sets TCP's congestion control, such as cubic or bbr, for later connections between the hosts."""
+        for name in self.names:
+            self._run(name, f"ip route replace {SUBNET}.0/24 dev eth0 congctl {shlex.quote(algorithm)}")
+
     def cut_off(self, name: str) -> None:
         """Takes a host off the switch. Its processes go on, and nobody is told: packets just vanish."""
         self._run("switch", f"ip link set {name} nomaster")
