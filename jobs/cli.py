@@ -22,6 +22,7 @@ COMMANDS = {
     "paper": "Reproduce published tables and test the papers' claims.",
     "rerun": "Train a stored run again, and compare the two.",
     "topology": "Describe and compare communication graphs.",
+    "graph": "Choose a graph for a network or for a split.",
     "bench": "Measure communication, kernels and training speed.",
 }
 

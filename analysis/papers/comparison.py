@@ -19,7 +19,7 @@ from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome, same_va
 
 SAME, TUNED = "same", "own"
 RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
-SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.h5@\w+")
+SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 RATE_IN_CASE = re.compile(r"/lr=[^/ ]+")
 
 
