@@ -15,6 +15,7 @@ from skewbench import Error, __version__, paths
 # In the order of the help. A module is imported on use, because SciPy and Matplotlib are slow to load.
 COMMANDS = {
     "train": "Train one case.",
+    "race": "Rank the methods by their time to an accuracy on a network.",
     "list": "List algorithms, topologies, skews, codecs and models.",
     "data": "Fetch, prepare or split a dataset.",
     "sweep": "Run a grid of cases, here or through Slurm.",

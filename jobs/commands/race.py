@@ -1,0 +1,174 @@
+"""`skewbench race`: which method reaches a target accuracy first on a network."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import sys
+import tempfile
+from pathlib import Path
+
+import click
+
+from skewbench import Error, paths
+from skewbench.analysis.report import layout
+from skewbench.analysis.report import race as report
+from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.sweeps import sweep_file
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.commands import shared
+from skewbench.jobs.run import launch, race
+from skewbench.jobs.run.runner import Runner, Settings
+
+LATENCIES = (1e-5, 1e-4, 1e-3, 1e-2, 3e-2, 1e-1, 3e-1)  # of the map, in seconds
+BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
+NOT_TO_SET = ("network", "latency", "bandwidth", "skew", "algorithm", "topology", "codec")  # the race sets these
+
+
+@click.command()
+@click.option("--network", metavar="NAME|FILE.csv", help="The links; several with commas between them. [regions]")
+@click.option("--skew", metavar="SKEW", help="Stored: dirichlet:1 and dirichlet:0.01. Others train. [dirichlet:0.01]")
+@click.option(
+    "--target",
+    type=click.FloatRange(0, 100, min_open=True),
+    metavar="PERCENT",
+    help="The accuracy to reach. [85 at dirichlet:1, 80 at dirichlet:0.01]",
+)
+@click.option(
+    "--algorithm", multiple=True, metavar="FILE.py[:KEY=VALUE,...]", help="Enter your own, or a built-in one."
+)
+@click.option("--topology", metavar="GRAPH", help="The graph of --algorithm. [ring, along a short tour]")
+@click.option("--model", metavar="NAME", help="Train all entrants with another model. [mlp]")
+@click.option("--task", metavar="FILE.py[:KEY=VALUE,...]", help="Train all entrants with your PyTorch task.")
+@click.option(
+    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Take the rivals whose name matches."
+)
+@shared.overrides
+@shared.jobs_on_all_cores
+@click.option("--dry-run", is_flag=True, help="Say how long the training would take, and stop.")
+@click.option("--map", "draws_map", is_flag=True, help="Draw who wins over latency and bandwidth, from stored runs.")
+@click.option("--figure", type=click.Path(dir_okay=False, path_type=Path), help="An SVG, PDF or PNG file to draw.")
+@click.option("--format", type=click.Choice(layout.FORMATS), default="text", help="Of the table. [text]")
+def command(
+    network: str | None,
+    skew: str | None,
+    target: float | None,
+    algorithm: tuple[str, ...],
+    topology: str | None,
+    model: str | None,
+    task: str | None,
+    only: str,
+    overrides: list[str],
+    jobs: int | None,
+    dry_run: bool,
+    draws_map: bool,
+    figure: Path | None,
+    format: str,
+) -> None:
+    """Rank the methods by their time to a target accuracy on a network.
+
+    \b
+        skewbench race --network regions --skew dirichlet:0.01
+
+    Stored runs of an MLP on 16 workers are timed on the virtual clock, without training. Whatever is not stored is
+    tuned and trained, after an estimate of the time. results/summaries/race.md has the rules.
+    """
+    base = sweep_file.load(race.SWEEP)
+    folder = sweep_cases.RUNS / base.name
+    options = _options(overrides, model, task)
+    if topology and not algorithm:
+        raise Error(f"--topology {topology} is the graph of --algorithm, which is missing")
+    guests = [{"algorithm": text, "topology": topology or "ring"} for text in algorithm]
+    figure = figure or folder / ("map.svg" if draws_map else "race.svg")
+    if figure.suffix not in (".svg", ".pdf", ".png"):
+        raise Error(f"--figure must end in .svg, .pdf or .png, not {figure}")
+
+    if draws_map:
+        if network or guests or options or dry_run:
+            raise Error(
+                "--map times the stored runs on its own networks; it takes --skew, --target, --only and --figure"
+            )
+        _draw_map(base, [skew] if skew else list(base.content["target"]), target, only, figure)
+        return
+
+    skew = skew or "dirichlet:0.01"
+    target = _target(base, skew, target, options)
+    file = race.entry_list(base, skew, guests, options, only)
+    workers = int(options.get("workers", base.defaults["workers"]))
+    networks = {name: race.with_tour(name, workers, folder) for name in (network or "regions").split(",")}
+    runner = Runner(Settings(jobs or launch.cores(), again=""))
+    will_train = race.announce(runner, file, list(networks.values()))
+    if dry_run:
+        if not will_train:
+            click.echo("Nothing needs training.")
+        return
+    if will_train:
+        race.train(runner, file, list(networks.values()))
+        if runner.failures or runner.is_stopped:
+            sys.exit(runner.finish())
+    races = dict(zip(networks, race.results(file, list(networks.values()), target)))
+    _show(races, f"Time to {target:g} % at {skew}", format)
+    _draw_curves(races, target, f"To {target:g} % at {skew}", figure)
+
+
+def _options(overrides: list[str], model: str | None, task: str | None) -> dict:
+    options = dict(text.split("=", 1) for text in overrides)
+    for name in NOT_TO_SET:
+        if name in options:
+            raise Error(f"--set cannot change '{name}', which the race or its entrants set; see --help")
+    return options | {name: value for name, value in (("model", model), ("task", task)) if value}
+
+
+def _target(base: SweepFile, skew: str, target: float | None, options: dict) -> float:
+    if target is not None:
+        if not target > 0:
+            raise Error(f"--target must be an accuracy in %, not {target}")
+        return target
+    if skew not in base.content["target"] or {"task", "dataset"} & set(options):
+        skews = " and ".join(base.content["target"])
+        raise Error(f"this race needs --target PERCENT; only {base.defaults['dataset']} at {skews} has one")
+    return base.content["target"][skew]
+
+
+def _setting(entrant: report.Entrant) -> str:
+    config = entrant.runs[0].run.config
+    model = re.sub(r"@\w+", "", config.get("task") or f"{config['model']} on {config['dataset']}")
+    return f"{model}, {config['workers']} workers, batches of {config['batch']}, {config['sample-time']} s a sample"
+
+
+def _show(races: dict[str, list[report.Entrant]], title: str, format: str) -> None:
+    network, entrants = next(iter(races.items()))
+    block = report.table(entrants, f"{title}, on {network}") if len(races) == 1 else report.overview(races, title)
+    block.notes.append(f"a simulated clock; {_setting(entrants[0])}")
+    layout.show(block, format=format)
+
+
+def _draw_curves(races: dict[str, list[report.Entrant]], target: float, title: str, figure: Path) -> None:
+    from skewbench.analysis.figures import race_figures  # Matplotlib is slow to load
+
+    figure.parent.mkdir(parents=True, exist_ok=True)
+    race_figures.draw_curves(races, target, title, figure)
+    click.echo(f"Accuracy against time: {paths.relative(figure)}", err=True)
+
+
+def _draw_map(base: SweepFile, skews: list[str], target: float | None, only: str, figure: Path) -> None:
+    from skewbench.analysis.figures import race_figures
+
+    points = list(itertools.product(LATENCIES, BANDWIDTHS))
+    grids = {}
+    with tempfile.TemporaryDirectory() as folder:
+        networks = [race.uniform(latency, bandwidth, Path(folder)) for latency, bandwidth in points]
+        for skew in skews:
+            file = race.entry_list(base, skew, [], {}, only)
+            if race.unstored(file):
+                raise Error(f"--map needs stored runs, and those at {skew} are not all in results/stored")
+            percent = _target(base, skew, target, {})
+            races = race.results(file, networks, percent)
+            grids[f"First to {percent:g} % at {skew}"] = dict(zip(points, races))
+    caption = (
+        "Numbers: how many times sooner than all-reduce the winner arrives, by the median seed. Pale: not sooner with "
+        f"every seed. A simulated clock; {_setting(races[0][0])}."
+    )
+    figure.parent.mkdir(parents=True, exist_ok=True)
+    race_figures.draw_map(grids, caption, figure)
+    click.echo(f"Who wins: {paths.relative(figure)}")

@@ -1,0 +1,246 @@
+"""Gets the runs of a race, and their times on networks. results/summaries/race.md has the rules.
+
+The driver's clock times a stored run on any network. Every other case is tuned, and trained on each network.
+"""
+
+from __future__ import annotations
+
+import collections
+import csv
+import math
+import re
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from skewbench import Error, paths
+from skewbench.analysis.graphs import by_delay, programs
+from skewbench.analysis.report import race
+from skewbench.analysis.report.race import Entrant
+from skewbench.analysis.runs import stored, sweep_cases
+from skewbench.analysis.runs.results_file import Run, read_run
+from skewbench.analysis.sweeps import driver, file_names
+from skewbench.analysis.sweeps.case import Case
+from skewbench.analysis.sweeps.sweep_file import SweepFile
+from skewbench.jobs.run import launch, tune
+from skewbench.jobs.run.progress import duration, say
+from skewbench.jobs.run.runner import Runner, Task
+
+SWEEP = paths.ROOT / "jobs/sweeps/race.toml"
+ALONG_A_TOUR = ("ring", "chain")
+TOUR_BYTES = 407_080  # the MLP
+TRIALS = 5  # of a usual search for a learning rate
+PROBE_STEPS = 10
+
+
+@dataclass(frozen=True)
+class Network:
+    """A value of --network, and the same with its workers in the order of a short tour."""
+
+    plain: str
+    toured: str
+
+    def of(self, case: Case) -> str:
+        """Returns the one on which a case runs."""
+        return self.toured if case.config["topology"] in ALONG_A_TOUR else self.plain
+
+
+def with_tour(network: str, workers: int, folder: Path) -> Network:
+    """Writes the reordered links of a name or file to `folder`. Raises Error if the network is invalid."""
+    order = by_delay.tour(by_delay.delays(network, workers, TOUR_BYTES))
+    header, *rows = programs.output("topology", "--network", network, "--workers", workers, "--links").splitlines()
+    uplinks = [row for row in rows if row.split(",")[1] == "*"]
+    others = [row for row in rows if row not in uplinks]
+    # Sites are numbered as they first appear.
+    text = "\n".join([header, *(uplinks[worker] for worker in order), *others, ""])
+    path = folder / f"tour-{file_names.run_id(text)}.csv"
+    folder.mkdir(parents=True, exist_ok=True)
+    if not path.exists() or path.read_text(encoding="utf-8") != text:
+        path.write_text(text, encoding="utf-8")
+    return Network(str(Path(network).absolute()) if network.endswith(".csv") else network, str(path))
+
+
+def uniform(latency: float, bandwidth: float, folder: Path) -> Network:
+    """Writes a network of equal links to `folder`. The arguments are in seconds and bit/s."""
+    path = folder / f"{latency:g}-{bandwidth:g}.csv"
+    path.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8:.0f}B/s\n")
+    return Network(str(path), str(path))
+
+
+def entry_list(base: SweepFile, skew: str, guests: list[dict], options: dict, only: str) -> SweepFile:
+    """Returns the sweep of one race.
+
+    Args:
+        base: the sweep of the standing entrants.
+        guests: further entrants, each with "algorithm" and "topology".
+        options: options of the driver for all entrants. They are part of a rate's key, so the rates are tuned anew.
+            "holdout" is for the trials only, which are never longer than the runs.
+        only: a pattern for the names of the standing entrants that take part.
+
+    Raises:
+        Error: if no entrant is left, or an option is invalid.
+    """
+    options, trial = dict(options), dict(base.content["tune"])
+    trial["holdout"] = options.pop("holdout", trial["holdout"])
+    trial["epochs"] = min(trial["epochs"], options.get("epochs", trial["epochs"]), key=_steps)
+    seeds = list(dict.fromkeys(choice["seed"] for choice in base.choices))
+    standing = [choice for choice in base.choices if re.search(only, race.entrant_name(choice), re.IGNORECASE)]
+    entered = standing + [guest | {"seed": seed} for guest in guests for seed in seeds]
+    choices = {}
+    for choice in entered:
+        choice = choice | {"skew": skew} | options
+        choices.setdefault((race.entrant_name(choice), choice["seed"]), choice)
+    if not choices:
+        raise Error(f"no entrant's name matches '{only}'")
+    content = base.content | {"grid": list(choices.values()), "tune": trial}
+    if "task" in options:
+        content["defaults"] = {name: value for name, value in base.defaults.items() if name not in ("dataset", "model")}
+    file = SweepFile(content, path=base.path)
+    file.shipped_rates = base.tuned()
+    # The names of the cases hold the hashes of the user's files, so an edited file is tuned again.
+    names = " ".join(case.name for case in file.sweep("guess").cases)
+    file.rates_path = tune.FOLDER / f"{base.name}-{file_names.run_id(names + str(trial))}.rates.toml"
+    return file
+
+
+def _entries(file: SweepFile) -> list[tuple[str, Case]]:
+    """Returns each case after its entrant's name. A rate that is not tuned yet has a stand-in."""
+    stated = [{"lr": file.rates[0]} | options for options in file.stated_cases()]
+    return [(race.entrant_name(options), case) for options, case in zip(stated, file.cases(stated))]
+
+
+def _tasks(file: SweepFile, cases: list[Case], network: Network) -> list[Task]:
+    placed = file.cases(case.options | {"network": network.of(case)} for case in cases)
+    for case in placed:
+        case.label = f"{race.entrant_name(case.config)}, seed {case.config['seed']}"
+    return [Task(case, sweep_cases.RUNS / file.name) for case in placed]
+
+
+def unstored(file: SweepFile) -> list[Case]:
+    """Returns the cases that cannot be timed without training."""
+    known = stored.outcomes(file.name)
+    return [case for _, case in _entries(file) if case.name not in known]
+
+
+def _due(runner: Runner, file: SweepFile, networks: list[Network]) -> list[Task]:
+    cases = unstored(file)
+    tasks = {task.case.name: task for network in networks for task in _tasks(file, cases, network)}
+    return [task for task in tasks.values() if runner.is_due(sweep_cases.find_case(task.folder, task.case))]
+
+
+def announce(runner: Runner, file: SweepFile, networks: list[Network]) -> bool:
+    """Returns whether train() has work. If so, it says how long that will take, from a few steps of the first case."""
+    due = [task.case for task in _due(runner, file, networks)]
+    if not due and not file.untuned():
+        return False
+    trials = TRIALS * len(file.untuned())
+    steps = sum(_steps(case.config["epochs"]) for case in due) + trials * _steps(file.tune["epochs"])
+    start_seconds, step_seconds = _probe(due[0] if due else unstored(file)[0])
+    seconds = ((len(due) + trials) * start_seconds + steps * step_seconds) / min(runner.settings.jobs, launch.cores())
+    say(
+        f"To train: {len(due)} runs and about {trials} trials of learning rates. That takes roughly "
+        f"{duration(seconds)}, judged by {PROBE_STEPS} steps. Ctrl-C stops, and the same command resumes."
+    )
+    return True
+
+
+def _steps(length: str) -> int:
+    if not re.fullmatch("[0-9]+steps", length):
+        raise Error(f"a race counts steps, so it needs a length such as epochs=800steps, not epochs={length}")
+    return int(length.removesuffix("steps"))
+
+
+def _probe(case: Case) -> tuple[float, float]:
+    """Returns the seconds that one core takes to start a case, and for a step with its share of an evaluation."""
+    with tempfile.TemporaryDirectory() as folder:
+        result = Path(folder) / "probe.h5"
+        began = time.monotonic()
+        _drive(case.options | {"epochs": f"{PROBE_STEPS}steps", "out": result})
+        seconds = time.monotonic() - began
+        totals = read_run(result).rows["seconds_total"]
+    training = totals[-1] - totals[0]
+    return seconds - training, training / PROBE_STEPS
+
+
+def _drive(options: dict) -> str:
+    environment = launch.environment(options.get("device") == "cuda")
+    try:
+        return launch.output(paths.program("train"), *driver.arguments(options), env=environment, cwd=paths.WORK)
+    except Error as error:
+        raise Error(driver.failure_reason(str(error).partition("` failed: ")[2].splitlines()) or str(error)) from None
+
+
+def train(runner: Runner, file: SweepFile, networks: list[Network]) -> None:
+    """Tunes the missing rates, and trains the cases that are not stored on each network."""
+    if file.untuned():
+        tune.FOLDER.mkdir(parents=True, exist_ok=True)
+        runner.run(tune.first_trials(file, file.untuned()))
+    if not runner.is_stopped and not file.untuned():
+        runner.run(_due(runner, file, networks))
+
+
+def results(file: SweepFile, networks: list[Network], target: float) -> list[list[Entrant]]:
+    """Returns the entrants on each network. Raises Error if a case is neither stored nor trained."""
+    entries = _entries(file)
+    known = stored.outcomes(file.name)
+    stored_runs = [(case, known[case.name].run) for _, case in entries if case.name in known]
+    clocks = _time_stored(stored_runs, networks, target)
+    others = [case for _, case in entries if case.name not in known]
+    races = []
+    for network in networks:
+        tasks = dict(zip((case.name for case in others), _tasks(file, others, network))) if others else {}
+        runs = collections.defaultdict(list)
+        for name, case in entries:
+            if case.name in known:
+                run, seconds = known[case.name].run, clocks[case.name][network.of(case)]
+            else:
+                run = _trained(tasks[case.name])
+                seconds = run.seconds("virtual")
+            runs[name].append(race.timed(run, seconds, target))
+        races.append([Entrant(name, its_runs) for name, its_runs in runs.items()])
+    return races
+
+
+def _trained(task: Task) -> Run:
+    outcome = sweep_cases.find_case(task.folder, task.case)
+    if not outcome.finished:
+        raise Error(f"{task.case.label} has no result: it is {outcome.state}")
+    if math.isnan(outcome.run.accuracy_percent()[0]):
+        raise Error(f"a race needs an accuracy, which {outcome.run.config['model']} does not report")
+    return outcome.run
+
+
+def _time_stored(runs: list[tuple[Case, Run]], networks: list[Network], target: float) -> dict[str, dict]:
+    """Returns {case name: {value of --network: virtual seconds of its evaluations}}, at least to last_needed()."""
+    groups = collections.defaultdict(list)  # runs that send the same messages
+    for case, run in runs:
+        messages = tuple(value for name, value in case.config.items() if name not in ("seed", "lr"))
+        groups[messages].append((case, run))
+    with ThreadPoolExecutor(launch.cores()) as pool:
+        clocks = list(pool.map(lambda group: _time_group(group, networks, target), groups.values()))
+    return {case.name: clock for group, clock in zip(groups.values(), clocks) for case, _ in group}
+
+
+def _time_group(group: list[tuple[Case, Run]], networks: list[Network], target: float) -> dict[str, np.ndarray]:
+    case, _ = group[0]
+    steps = max(1, *(run.rows["step"][race.last_needed(run, target)] for _, run in group))
+    names = list(dict.fromkeys(network.of(case) for network in networks))
+    printed = _drive(case.options | {"epochs": f"{steps:.0f}steps", "time-on": ",".join(names)})
+    rows = collections.defaultdict(list)
+    for row in csv.DictReader(printed.splitlines()):
+        rows[row["network"]].append(row)
+    sent = _from_step_zero(rows[names[0]], "payload_bytes")
+    for _, run in group:
+        count = race.last_needed(run, target) + 1
+        if len(sent) < count or not np.allclose(sent[:count], run.payload_per_worker()[:count], rtol=1e-12):
+            raise Error(f"the stored run {run.id} sent other bytes than its case does now, so it cannot be timed")
+    return {name: _from_step_zero(rows[name], "virtual_seconds") for name in names}
+
+
+def _from_step_zero(rows: list[dict], column: str) -> np.ndarray:
+    """Returns a column of --time-on, which leaves out the evaluation before the first step."""
+    return np.array([0, *(float(row[column]) for row in rows)])
