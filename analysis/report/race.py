@@ -16,7 +16,7 @@ SHORT_GRAPHS = {"complete": "", "double_binary_trees": "two trees", "exponential
 
 
 def entrant_name(options: dict) -> str:
-    """Returns a name such as "FedAvg (every 10)" for the options of an entrant's [[grid]]."""
+    """Returns a name such as "FedAvg (every=10)" for the options of an entrant's [[grid]]."""
     algorithm, _, parameters = options["algorithm"].partition(":")
     details = [parameter for parameter in parameters.split(",") if parameter]
     graph = SHORT_GRAPHS.get(options["topology"], options["topology"].replace("stl_fw:", "STL-FW "))
