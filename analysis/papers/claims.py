@@ -15,7 +15,7 @@ from skewbench.analysis.papers import comparison, metrics
 from skewbench.analysis.papers.verdict import Interval, mean_interval
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.outcome import same_value
-from skewbench.analysis.runs.results_file import Run
+from skewbench.analysis.runs.results_file import CLOCK, OLD_CLOCK, Run
 from skewbench.analysis.sweeps import sweep_file
 from skewbench.analysis.sweeps.toml_file import as_list, read_toml
 from skewbench.paths import ROOT
@@ -119,6 +119,8 @@ class Finding:
         seeds = [seed for seed, cases in self.cases_by_seed.items() if all(case.run for case in cases)]
         if len(seeds) < 2:
             return Effect(UNDECIDED, len(seeds), reason="too few seeds have run")
+        if self.metric == CLOCK and any(case.run and case.run.has_old_clock for case in self.cases):
+            return Effect(UNDECIDED, len(seeds), reason=f"some runs were {OLD_CLOCK}")
         name = self.metric if self.target is None else f"{self.metric}@{self.target:g}"
         effects = []
         for variant, terms in self.variants:

@@ -21,7 +21,7 @@ def rows_of(case: Outcome) -> list[dict]:
         columns[name if is_taken else short_name] = means
     columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
     options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
-    identity = {"case": case.case, "state": case.state, **options}
+    identity = {"case": case.case, "state": case.state, **options, "mean_route_taken": run.mean_route}
     return [identity | dict(zip(columns, numbers)) for numbers in zip(*columns.values())]
 
 

@@ -21,7 +21,7 @@ METRICS = {
     "own": "mean worker on its own test samples",
 }
 CLOCKS = {"measured": "training time", "virtual": "virtual time"}
-CLOCK_OPTIONS = ("sample-time", "latency", "bandwidth", "stream")  # they define the virtual clock
+CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the virtual clock
 MAIN_OPTIONS = ("algorithm", "norm", "topology")
 
 
@@ -116,6 +116,8 @@ class Cell:
         """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker first had `target` percent."""
         if not self.finished:
             return self._state_text()
+        if cost == "virtual" and any(run.has_old_clock for run in self.finished):
+            return "-"
         reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
         if not reached:
             return "not reached" + self._share_text(len(self.finished))
@@ -191,6 +193,16 @@ class Grid:
     def has_accuracy(self) -> bool:
         """False for tasks without classes, such as quadratics."""
         return not self.runs or any(np.isfinite(run.rows["accuracy_of_average"]).any() for run in self.runs)
+
+    @property
+    def timed_runs(self) -> list[Run]:
+        """The runs whose times on `clock` may be shown."""
+        return [run for run in self.runs if self.clock != "virtual" or not run.has_old_clock]
+
+    @property
+    def has_times(self) -> bool:
+        """False if there are runs, but none of them is among `timed_runs`."""
+        return bool(self.timed_runs) or not self.runs
 
     @property
     def metric_names(self) -> list[str]:

@@ -22,7 +22,7 @@ from skewbench.analysis.report.result_table import (
     worst_state,
 )
 from skewbench.analysis.runs import stored, user_code
-from skewbench.analysis.runs.results_file import METRIC_PREFIX, OWN_SAMPLES
+from skewbench.analysis.runs.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 from skewbench.analysis.runs.sweep_cases import SweepResults
 
 DEFAULT_TARGET = 80.0  # percent
@@ -68,22 +68,54 @@ def clock_description(grid: Grid) -> str:
             "Training time is wall time without evaluation. "
             f"Device: {' or '.join(grid.values('device'))}. Ranks: {'; '.join(sorted(machines)) or 'none yet'}."
         )
+    sentences = [_virtual_clock_text(grid)] if grid.has_times else []
+    sentences += [f"{note[0].upper()}{note[1:]}." for note in _old_clock_notes(grid)]
+    return " ".join(sentences)
 
-    def stated(option: str, as_text: Callable[[float], str]) -> str:
-        values = grid.values(option)
-        return " or ".join(value if number(value) is None else as_text(float(value)) for value in values)
+
+def _virtual_clock_text(grid: Grid) -> str:
+    configs = [run.config for run in grid.timed_runs] or [case.options for case in grid.cases]
+    without_network = [config for config in configs if config.get("network") == "none"]
 
     def milliseconds(seconds: float) -> str:
         return f"{1000 * seconds:g} ms"
 
-    text = (
-        f"Virtual time is that of the slowest worker, with a latency of {stated('latency', milliseconds)}, "
-        f"a bandwidth of {stated('bandwidth', lambda rate: bytes_text(rate) + '/s')} "
-        f"and {stated('sample-time', milliseconds)} of compute per sample. A worker sends one message at a time."
-    )
-    if set(grid.values("stream")) - {"none"}:
-        text += f" Samples arrive at a rate of {' or '.join(grid.values('stream'))} per second."
+    links = [f"on the network {name}" for name in _distinct(configs, "network") if name != "none"]
+    if without_network:
+        latency = _stated(without_network, "latency", milliseconds)
+        bandwidth = _stated(without_network, "bandwidth", lambda rate: bytes_text(rate) + "/s")
+        links.append(f"with a latency of {latency} and a bandwidth of {bandwidth}")
+    compute = _stated(configs, "sample-time", milliseconds)
+    text = f"Virtual time is that of the slowest worker, {' or '.join(links)}, at {compute} of compute per sample."
+    routes = sorted({_route_text(run) for run in grid.timed_runs} - {""})
+    if routes:
+        text += f" Exact means travel by {' or '.join(routes)}."
+    streams = [rate for rate in _distinct(configs, "stream") if rate != "none"]
+    if streams:
+        text += f" Samples arrive at a rate of {' or '.join(streams)} per second."
     return text
+
+
+def _route_text(run: Run) -> str:
+    if not isinstance(run, stored.StoredRun):
+        return run.mean_route
+    chosen = run.config["mean-route"]  # a row does not keep the route that was taken
+    return "the fastest route" if chosen == "fastest" else chosen
+
+
+def _distinct(configs: list[dict[str, str]], option: str) -> list[str]:
+    return sorted({config[option] for config in configs if option in config})
+
+
+def _stated(configs: list[dict[str, str]], option: str, as_text: Callable[[float], str]) -> str:
+    values = _distinct(configs, option)
+    return " or ".join(value if number(value) is None else as_text(float(value)) for value in values)
+
+
+def _old_clock_notes(grid: Grid) -> list[str]:
+    """Returns a note if the times of some runs are left out."""
+    untimed = len(grid.runs) - len(grid.timed_runs)
+    return [f"no times for {untimed} of {len(grid.runs)} runs: they were {OLD_CLOCK}"] if untimed else []
 
 
 def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
@@ -175,13 +207,13 @@ def _cost_block(sweep: SweepResults, grid: Grid, target: float | None) -> Block:
     def cost_text(cell: Cell, cost: str) -> str:
         return cell.cost_text(targets[cell.cases[0].options["skew"]], cost)
 
-    columns = {
-        "bytes per worker": functools.partial(cost_text, cost="payload"),
-        CLOCKS[grid.clock]: functools.partial(cost_text, cost=grid.clock),
-    }
-    block = _block(grid, f"Cost until the mean worker reaches {goal}", columns)
+    columns = {"bytes per worker": functools.partial(cost_text, cost="payload")}
+    if grid.has_times:
+        columns[CLOCKS[grid.clock]] = functools.partial(cost_text, cost=grid.clock)
+    cost = "Cost" if grid.has_times else "Bytes per worker"
+    block = _block(grid, f"{cost} until the mean worker reaches {goal}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
-    block.notes += _sampling_notes(grid)
+    block.notes += _sampling_notes(grid) + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
         block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
     if "star" in grid.values("topology"):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import multiprocessing
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -53,6 +54,17 @@ METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a tas
 OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
+# What readers are told about the runs of has_old_clock(), and about those that are void.
+OLD_CLOCK = "made with an older virtual clock, which overstated latencies; train them again for their times"
+VOID = "void, because its --stream ran on an older virtual clock"
+
+
+def has_old_clock(config: Mapping[str, str]) -> bool:
+    """Returns whether a result is from before latencies overlapped, which came with the option --network.
+
+    Its virtual times are wrong. Its other values are right, unless it is void.
+    """
+    return "network" not in config
 
 
 class UnreadableResult(Error):
@@ -100,6 +112,20 @@ class Run:
     def worker_counts(self) -> tuple[int, int]:
         """(evaluated workers, all workers)"""
         return len(self.evaluated_workers), int(self.config["workers"])
+
+    @property
+    def has_old_clock(self) -> bool:
+        return has_old_clock(self.config)
+
+    @property
+    def is_void(self) -> bool:
+        """Whether the old clock has decided which samples had arrived, so that none of its values may be shown."""
+        return self.has_old_clock and self.config.get("stream", "none") != "none"
+
+    @property
+    def mean_route(self) -> str:
+        """The way of its exact means on the virtual clock, such as "hub:3". Empty without any, and for a stored run."""
+        return self.topology.get("mean_route", "")
 
     @property
     def oversubscribed(self) -> bool:
@@ -196,10 +222,13 @@ class Run:
         return np.stack([leaves.mean(axis=1), centre / leaves.shape[1]], axis=1)
 
     def seconds(self, clock: str = "measured") -> np.ndarray:
-        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "virtual" clock."""
+        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "virtual" clock.
+
+        Times that the run lacks are NaN, and so are those of the old clock.
+        """
         if clock != "virtual":
             return self.rows["seconds_total"] - self.rows["seconds_evaluation"].max(axis=1)
-        if CLOCK not in self.recorded:
+        if CLOCK not in self.recorded or self.has_old_clock:
             return np.full(self.evaluations, np.nan)
         return self.recorded[CLOCK].max(axis=1)
 
@@ -234,6 +263,8 @@ def read_run(path: Path | str) -> Run:
         found = _read_in_child_process(path)
     if isinstance(found, str):
         raise UnreadableResult(f"{path.name} cannot be read: {found}")
+    if found.is_void:
+        raise UnreadableResult(f"{path.name} is {VOID}; move it away, and train its case again")
     return found
 
 

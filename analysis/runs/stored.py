@@ -1,7 +1,7 @@
 """Stored runs: one row of results/stored/SWEEP.csv for each finished run. results/stored/README.md has the columns.
 
 A case may have several rows, from a repeat or another revision. The first one counts. A stored run names its
-revision, so it is never OUTDATED.
+revision, so it is never OUTDATED. A void run counts as missing.
 """
 
 from __future__ import annotations
@@ -157,17 +157,20 @@ def outcomes(sweep: str | None = None) -> dict[str, Outcome]:
 
 
 def outcomes_of(stored_runs: Iterable[StoredRun]) -> dict[str, Outcome]:
-    """Returns {case name: Outcome} with the first run of each case."""
+    """Returns {case name: Outcome} with the first run of each case that is not void."""
     found = {}
     for run in stored_runs:
-        if run.name not in found:
+        if run.name not in found and not run.is_void:
             found[run.name] = Outcome(run.config, run.case, run.verdict, run)
     return found
 
 
 def find(run_id: str) -> Outcome:
     """Returns the stored run with this ID of 8 hex digits. Raises Error if there is none, or if cases share it."""
-    found = outcomes_of(run for run in runs() if run.id == run_id.lower())
+    matching = [run for run in runs() if run.id == run_id.lower()]
+    found = outcomes_of(matching)
+    if matching and not found:
+        raise Error(f"the stored run {run_id} is {results_file.VOID}; run its sweep again with --store")
     if not found:
         raise Error(f"no stored run has the ID {run_id}; `skewbench paper show NAME --cell ROW/COLUMN` lists IDs")
     if len(found) > 1:
@@ -200,9 +203,19 @@ def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
 
 
 def differences(stored_run: StoredRun, run: Run) -> list[str]:
-    """Returns the columns in which two runs differ. There are none if every worker computed the same bits."""
-    row = row_of(run)
-    return [column for column in ("verdict", "digest", *CURVES, "recorded") if stored_run.row[column] != row[column]]
+    """Returns the columns in which two runs differ. There are none if every worker computed the same bits.
+
+    A digest includes the virtual clock. So for runs of different clocks, only the other stored values count.
+    """
+    rows = [stored_run.row, row_of(run)]
+    if stored_run.has_old_clock != run.has_old_clock:
+        rows = [_without_clock(row) for row in rows]
+    return [column for column in ("verdict", "digest", *CURVES, "recorded") if rows[0][column] != rows[1][column]]
+
+
+def _without_clock(row: dict[str, str]) -> dict[str, str]:
+    others = [entry for entry in row["recorded"].split(";") if not entry.startswith(f"{results_file.CLOCK}=")]
+    return row | {"digest": "", "recorded": ";".join(others)}
 
 
 def merge(own: list[Outcome], stored: dict[str, Outcome]) -> list[Outcome]:

@@ -10,7 +10,7 @@ from pathlib import Path
 from skewbench import Error, paths, user_sources
 from skewbench.analysis.runs import stored, user_code
 from skewbench.analysis.runs.outcome import Outcome
-from skewbench.analysis.runs.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
+from skewbench.analysis.runs.results_file import UNFINISHED_NAME, VOID, Run, UnreadableResult, read_folder, read_run
 from skewbench.analysis.sweeps import case_state, driver, sweep_file
 from skewbench.analysis.sweeps.case import Case
 
@@ -87,7 +87,9 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
     outcomes, notes = [], []
     for source in sources:
         if source.suffix == ".csv":
-            outcomes += stored.outcomes_of(stored.read(source)).values()
+            stored_runs = stored.read(source)
+            outcomes += stored.outcomes_of(stored_runs).values()
+            notes += [f"not read: the stored run {run.id} is {VOID}" for run in stored_runs if run.is_void]
         else:
             part = load_folder(source, check_build)
             outcomes += part.cases

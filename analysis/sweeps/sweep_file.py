@@ -36,6 +36,7 @@ KEYS = {
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
+DATA_FILES = ("dataset", "topology", "skew", "init", "network")  # the options that take file:PATH
 EXAMPLES = "bench/python/examples/"
 
 
@@ -253,9 +254,12 @@ def _driver_options(stated: dict) -> dict:
         options["skew"] = f"file:{_split_file(options)}"
     if str(options.get("topology")).partition(":")[0] == "stl_fw":
         options["topology"] = f"file:{_stl_fw_file(options)}"
-    kind, _, initial_model = str(options.get("init")).partition(":")
-    if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(initial_model):  # cases start in WORK
-        options["init"] = f"file:{os.path.abspath(initial_model)}"
+    if str(options.get("network")).endswith(".csv"):
+        options["network"] = "file:" + options["network"].removeprefix("file:")
+    for name in DATA_FILES:
+        kind, _, file = str(options.get(name)).partition(":")
+        if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(file):  # cases start in WORK
+            options[name] = f"file:{os.path.abspath(file)}"
     for name in PYTHON_FILES:
         is_example = str(options.get(name)).startswith(EXAMPLES)
         if is_example and Path.cwd() != paths.ROOT:

@@ -35,6 +35,8 @@ DEFAULTS = {
     "eval-workers": "64",
     "running-stats": "local",
     "augment": "none",
+    "network": "none",
+    "mean-route": "fastest",
 }
 POSITIONAL = ("dataset", "model", "norm", "topology", "workers", "skew", "algorithm", "seed")
 BUILD = "0123456789abcdef"
@@ -74,6 +76,8 @@ def write_example(
     build=BUILD,
     payload=None,
     recorded=None,
+    old_clock=False,
+    mean_route=None,
 ):
     """Writes one file into `folder` and returns its path.
 
@@ -84,6 +88,8 @@ def write_example(
     `options` may include ranks, nodes and mpi as well as driver options.
     """
     config = {**DEFAULTS, **(options or {})}
+    if old_clock:
+        del config["network"], config["mean-route"]
     accuracy = np.asarray(accuracy, dtype=np.float64)
     evaluations, evaluated = accuracy.shape
     workers = int(config["workers"])
@@ -151,6 +157,7 @@ def write_example(
             "name": config["topology"],
             "workers": config["workers"],
             "period": "1",
+            "mean_route": mean_route,
             "lanes": "1",
             "diameter": "8",
             "max_degree": "2",

@@ -184,7 +184,8 @@ def test_tasks_without_accuracy_are_reported_by_their_loss(runs, report_of):
 def test_stored_runs_give_a_page_without_unmeasured_values(runs, tmp_path, no_figures):
     report(paths.ROOT / "results/stored/distilbert.csv")
     page = Page((tmp_path / "results/comparison/report.html").read_text(encoding="utf-8"))
-    assert "latency of 0.1 ms" in page.text
+    assert "No times for 4 of 4 runs" in page.text
+    assert "virtual time" not in page.text.lower()
     assert not re.search(r"\bnan\b", page.text)
 
 

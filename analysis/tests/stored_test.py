@@ -11,8 +11,10 @@ import pytest
 from skewbench import Error, paths
 from skewbench.analysis.figures import figures
 from skewbench.analysis.papers import comparison, metrics, published, tables
+from skewbench.analysis.report import evaluations, table
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import results_file, stored, sweep_cases
+from skewbench.analysis.runs.outcome import Outcome
 from skewbench.analysis.sweeps.sweep_file import SweepFile
 from skewbench.analysis.tests.example_results import write_example
 
@@ -222,3 +224,54 @@ def test_a_copy_of_the_shipped_runs_is_not_counted_again(tmp_path, monkeypatch):
     stored.FOLDER.mkdir()
     shutil.copy(shipped / "scaling.csv", stored.FOLDER)
     assert len(stored.runs("scaling")) == count > 0
+
+
+def test_times_of_the_old_clock_are_left_out_of_a_table(make_run):
+    def cost_table():
+        sweep = sweep_cases.load_runs([stored.FOLDER / "s.csv"], "")
+        grid = Grid(sweep.cases)
+        return table.all_blocks(sweep, grid, target=30)["cost"], table.clock_description(grid)
+
+    stored.add("s", make_run(old_clock=True))
+    assert np.isnan(metrics.curve(stored.runs()[0], "virtual_seconds")).all()
+    block, heading = cost_table()
+    assert block.rows == [["d_psgd", "10 kB"]]
+    assert heading.startswith("No times for 1 of 1 runs")
+
+    stored.add("s", make_run(options={"algorithm": "sgp"}))
+    block, heading = cost_table()
+    assert block.rows == [["d_psgd", "10 kB", "-"], ["sgp", "10 kB", "2.00 s"]]
+    assert "no times for 1 of 2 runs" in block.notes[-1]
+
+
+def test_across_clocks_the_other_stored_values_are_compared(make_run):
+    stored.add("s", make_run(old_clock=True))
+    (old,) = stored.runs()
+    repeat = make_run()
+    repeat.recorded["virtual_seconds"] /= 2
+    assert stored.differences(old, repeat) == []
+    repeat.rows["loss_of_average"][1] = np.nextafter(repeat.rows["loss_of_average"][1], 1)
+    assert stored.differences(old, repeat) == ["loss_of_average"]
+
+
+def test_a_stream_on_the_old_clock_is_void(make_run):
+    with pytest.raises(Error, match="is void, because its --stream"):
+        make_run(options={"stream": 64}, old_clock=True)
+    run = make_run(options={"stream": 64})
+    config = {name: value for name, value in run.config.items() if name != "network"}
+    stored.add("s", dataclasses.replace(run, config=config, started="earlier"))
+    assert stored.outcomes() == {}
+    with pytest.raises(Error, match="is void"):
+        stored.find(run.id)
+    stored.add("s", run)
+    assert stored.find(run.id).run.started == run.started
+
+
+def test_the_network_and_the_route_are_named(make_run):
+    run = make_run(options={"network": "gaia", "sample-time": 0.002}, mean_route="hub:1")
+    outcome = Outcome(run.config, run.case, run.verdict, run)
+    assert table.clock_description(Grid([outcome])) == (
+        "Virtual time is that of the slowest worker, on the network gaia, at 2 ms of compute per sample. "
+        "Exact means travel by hub:1."
+    )
+    assert evaluations.rows_of(outcome)[0]["mean_route_taken"] == "hub:1"

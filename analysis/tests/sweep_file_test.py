@@ -55,3 +55,12 @@ def test_the_suites_sweeps_and_example_tasks_are_found_from_any_folder(tmp_path,
     file = sweep_file.load("jobs/sweeps/diloco.toml")
     assert file.rates_path == paths.ROOT / "jobs/sweeps/diloco.rates.toml"
     assert file.sweep().cases[0].options["task"].startswith(f"{paths.ROOT}/bench/python/examples/gpt.py@")
+
+
+@pytest.mark.parametrize("stated", ["links.csv", "file:links.csv"])
+def test_a_network_in_the_current_folder_is_found_where_its_case_starts(tmp_path, monkeypatch, stated):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "links.csv").write_text("from,to,latency,bandwidth\na,a,1ms,1Gbit/s\n")
+    (case,) = sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [{"network": stated}]}).sweep().cases
+    assert f"file:{tmp_path}/links.csv" in case.program(tmp_path)
+    assert "/network=file:links.csv@" in case.text

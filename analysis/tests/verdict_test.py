@@ -160,7 +160,7 @@ def test_off_names_the_failed_runs():
 
 
 def test_a_repeat_counts_only_if_all_its_runs_have_the_same_bits():
-    a, b, c = stored.runs("scadles-streams")[:3]
+    a, b, c = stored.runs("distilbert")[:3]
     other_b = stored.StoredRun(b.row | {"digest": "0"}, b.path)
     note = scoreboard.repeats_note([a, b, c, a, b, other_b])
     assert note.startswith("2 stored cases") and note.endswith(": 1 gave the same bits")

@@ -30,6 +30,7 @@ KINDS = {
     "topologies": Kind("topology", "--topology NAME"),
     "skews": Kind("skew", "--skew NAME"),
     "codecs": Kind("codec", "--codec NAME[:KEY=VALUE,...]"),
+    "networks": Kind("network", "--network NAME"),
     "models": Kind("model", "--model NAME"),
     "norms": Kind("norm", "--norm NAME"),
     "datasets": Kind("dataset", "--dataset NAME"),

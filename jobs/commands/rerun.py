@@ -20,7 +20,9 @@ from skewbench.jobs.run.progress import duration, say
 from skewbench.jobs.run.runner import Runner, Settings, Task
 
 RESULTS = ("step", "accuracy_mean", "accuracy_worst", "loss_of_average", "payload_bytes")
-ORIGIN = ("digest", "revision", "instruction_set", "compiler", "onednn")
+ORIGIN = ("revision", "instruction_set", "compiler", "onednn")
+SAME_BITS = "SAME BITS in every evaluation of every worker"
+SAME_VALUES = "SAME VALUES in every stored evaluation"
 
 
 def find(prefix: str) -> StoredRun:
@@ -53,7 +55,8 @@ def comparison(original: StoredRun, again: Run) -> layout.Block:
         values = [before[column].split()[-1], now[column].split()[-1]]
         if values != ["nan", "nan"]:
             rows.append([f"last {column}", *values])
-    rows += [[column, before[column][:16], now[column][:16]] for column in ORIGIN]
+    origin = ORIGIN if original.has_old_clock else ("digest", *ORIGIN)
+    rows += [[column, before[column][:16], now[column][:16]] for column in origin]
     return layout.Block("", ["", "stored", "now"], rows, 1)
 
 
@@ -65,7 +68,7 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     """Train a stored run again, and compare the two.
 
     ID is the run's 8 hex digits, or enough of the first ones. `skewbench paper show NAME --cell ROW/COLUMN` lists
-    them. The exit code is 1 if any bit differs.
+    them. The exit code is 1 if any bit differs. For a run of the older virtual clock, its other stored values count.
     """
     original = find(run_id)
     say(original.case)
@@ -78,8 +81,10 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
         sys.exit(runner.finish() or 1)
     layout.show(comparison(original, again))
     differences = stored.differences(original, again)
+    if original.has_old_clock:
+        say("The stored digest includes an older virtual clock, so the other stored values are compared.")
     if not differences:
-        say("SAME BITS in every evaluation of every worker")
+        say(SAME_VALUES if original.has_old_clock else SAME_BITS)
         return
     say(f"DIFFERENT BITS in {', '.join(differences)}")
     say("Another revision, instruction set, compiler or oneDNN may round differently.")

@@ -1,6 +1,7 @@
 """Checks that a change leaves results as they were: `make same-bits REVISION=main`.
 
 Runs ten cases with two drivers. Every dataset of their results must have the same bits, except for measured times.
+Against a revision with the older virtual clock, that clock is left out too.
 """
 
 from __future__ import annotations
@@ -15,10 +16,12 @@ import click
 import h5py
 
 from skewbench import Error
+from skewbench.analysis.runs import results_file
 from skewbench.jobs.run import launch
 from skewbench.paths import BUILD, ROOT
 
 DRIVERS = {"host": "bin/train", "cuda": "cuda_on_cpu/bin/train"}  # below a build folder
+CLOCK = f"recorded/{results_file.CLOCK}"
 COMMON_OPTIONS = (
     "--dataset synthetic:12x12x3,4,96,8 --skew dirichlet:1 --batch 3 --lr 0.01 "
     "--epochs 3steps --eval-every 3steps --trajectory"
@@ -72,7 +75,7 @@ def build_revision(revision: str, devices: list[str]) -> Path:
 
 
 def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
-    """Returns the bytes of each dataset of the result. Starts the driver itself, so any revision's will do."""
+    """Returns the bytes of each dataset of the result, without an old clock. Any revision's driver will do."""
     driver = build / DRIVERS[device]
     options = f"--device {device} --algorithm {example.algorithm} --model {example.model} {example.options}"
     with tempfile.TemporaryDirectory() as folder:
@@ -83,6 +86,8 @@ def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
             names = []
             file.visit(names.append)
             datasets = [name for name in names if isinstance(file[name], h5py.Dataset)]
+            if results_file.has_old_clock(file["config"].attrs):
+                datasets = [name for name in datasets if name != CLOCK]
             return {name: file[name][()].tobytes() for name in datasets if not name.startswith("seconds_")}
 
 
@@ -90,9 +95,13 @@ def compare(other_build: Path, device: str, example: Example) -> bool:
     """Prints and returns whether both drivers give the same bits."""
     before = train(other_build, device, example)
     after = train(BUILD, device, example)
+    remark = ""
+    if CLOCK not in before:
+        del after[CLOCK]
+        remark = ", without the older virtual clock"
     different = sorted(name for name in before | after if before.get(name) != after.get(name))
     verdict = f"DIFFERENT: {', '.join(different)}" if different else f"same bits in {len(before)} datasets"
-    click.echo(f"{device:<6}{example.algorithm:<19}{example.model:<10}ranks {example.ranks}  {verdict}")
+    click.echo(f"{device:<6}{example.algorithm:<19}{example.model:<10}ranks {example.ranks}  {verdict}{remark}")
     return not different
 
 

@@ -199,6 +199,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
         NAME, NAME_of_average: each of the task's metrics=, for the mean worker and the averaged model.
         payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
+        virtual_seconds, mean_route_taken: the slowest worker's virtual clock, and the way of exact means on it.
         file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
             "OUTDATED" if a module or data file of yours that the run has read is different now.
         sources: only if runs have read different versions of such a file. It tells them apart.
@@ -214,6 +215,9 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         raise Error(results.notes[0].removeprefix("not read: "))
     if not results.cases:
         raise Error(f"there is no result in {', '.join(files)}")
+    old = sum(case.run.has_old_clock for case in results.cases)
+    if old:
+        results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
     for note in results.notes:
         warnings.warn(note, stacklevel=2)
     return _frame(results.cases)

@@ -15,7 +15,8 @@ def test_a_stored_run_takes_the_same_steps_again():
     done = run_skewbench("rerun", original.id[:7])
     steps = str(int(original.rows["step"][-1]))
     assert ["last", "step", steps, steps] in [line.split() for line in done.stdout.splitlines()], done.stderr
-    assert ("SAME BITS" in done.stdout) == (done.returncode == 0)
+    assert "includes an older virtual clock" in done.stdout
+    assert ("SAME VALUES" in done.stdout) == (done.returncode == 0)
 
 
 def test_the_same_bits_pass_and_other_bits_fail(cli, tmp_path, monkeypatch):
