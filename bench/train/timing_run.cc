@@ -56,6 +56,9 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(communicator.size() == 1, "--time-on runs on one rank, not on {}", communicator.size());
   REQUIRE(!settings.task && !settings.algorithm_file && !settings.stream && !settings.is_quadratics && !settings.on_device,
           "--time-on takes a built-in network and algorithm, on the host and without --stream; train this case with --network");
+  for (const char* option : {"latency", "bandwidth"})
+    REQUIRE(settings.options.text(option) == Options().text(option), "the networks of --time-on have their own links, so omit --{} {}",
+            option, settings.options.text(option));
   std::vector<exchange::Speeds> speeds;
   for (const std::string& name : networks)
     speeds.push_back({settings.speeds.sample_time, topology::make_network(name, settings.workers), settings.speeds.route});

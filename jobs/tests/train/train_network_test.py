@@ -1,0 +1,65 @@
+"""The driver's simulated networks: --network, --mean-route and --time-on."""
+
+import csv
+
+import h5py
+
+from skewbench.jobs.run import launch
+from skewbench.jobs.tests.train.helpers import ALL_REDUCE, SMALL, TRAIN, RunTest, TrainTest, contents, small, words
+
+RELAY = ("algorithm", "relaysgd"), ("topology", "double_binary_trees")
+EDGE = ("network", "edge")
+
+
+def clocks(path):
+    """Returns the virtual seconds, [evaluations, workers]."""
+    with h5py.File(path) as file:
+        return file["recorded/virtual_seconds"][()]
+
+
+def route(path):
+    with h5py.File(path) as file:
+        return file["topology"].attrs.get("mean_route", "")
+
+
+class Times(RunTest):
+    def test_network_and_route_change_the_times_and_no_other_bit(self):
+        plain = self.result(1, *ALL_REDUCE)
+        fastest = self.result(1, *ALL_REDUCE, EDGE)
+        chosen = self.result(1, *ALL_REDUCE, EDGE, ("mean-route", "hub:6"))
+        for path in (fastest, chosen):
+            self.assert_same_bits(contents(path)[0], contents(plain)[0])
+        self.assertLess(clocks(plain).max(), clocks(fastest).max())
+        self.assertLess(clocks(fastest).max(), clocks(chosen).max())
+        self.assertEqual((route(plain), route(chosen)), ("tree", "hub:6"))
+
+    def test_the_times_are_the_same_on_three_ranks(self):
+        for method in (ALL_REDUCE, RELAY):
+            on_one, on_three = (clocks(self.result(ranks, *method, EDGE)) for ranks in (1, 3))
+            self.assertEqual(on_one.tolist(), on_three.tolist(), method)
+
+    def test_time_on_prints_the_clock_of_a_real_run(self):
+        for method in (ALL_REDUCE, RELAY):
+            printed = launch.output(
+                TRAIN, *words(SMALL | dict(method)), "--time-on", "gaia,edge", env=launch.environment()
+            )
+            rows = [row for row in csv.DictReader(printed.splitlines()) if row["network"] == "edge"]
+            real = self.result(1, *method, EDGE)
+            self.assertEqual([float(row["virtual_seconds"]) for row in rows], clocks(real)[1:].max(axis=1).tolist())
+            self.assertEqual({row["mean_route"] for row in rows}, {route(real)})
+
+
+class Refusals(TrainTest):
+    def test_options_without_an_effect(self):
+        self.assert_refused("--latency 0.5 does not apply to --network gaia", *small(network="gaia", latency="0.5"))
+        self.assert_refused("--mean-route hub has no effect on d_psgd", *small(), "--mean-route", "hub")
+        self.assert_refused("so omit --latency 0.5", *small(latency="0.5"), "--time-on", "gaia", out=None)
+
+    def test_time_on_needs_messages_of_fixed_sizes(self):
+        line = small(algorithm="gaia", topology="complete")
+        self.assert_refused("fixed sizes, which gaia does not have", *line, "--time-on", "edge", out=None)
+
+    def test_a_missing_pair_gets_one_sentence_on_two_ranks(self):
+        links = self.folder / "links.csv"
+        links.write_text("from,to,latency,bandwidth\na,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s\n")
+        self.assert_refused("links.csv has no row for a,c", *small(network=str(links), workers="3"), ranks=2)
