@@ -93,6 +93,22 @@ class _Observation:
         self.counted = len(self.predictions.target)
         return True
 
+    def scores_see_target(self, place: class_scores.Place) -> bool:
+        """Returns whether a sample's scores change with its one target, as under ArcFace's margin."""
+        batch, _ = self._load()
+        target = batches.target_of(batch)
+        if self._task.loss is not None or not _is_one_class_each(target):
+            return False
+        original = target.clone()
+        target.copy_(original.roll(1))
+        try:
+            with torch.no_grad():
+                output = self._forward(batch, is_training=False, watcher=class_scores.OriginWatcher()).output
+        finally:
+            target.copy_(original)  # the batch may be a view of the dataset
+        before, after = (model_outputs.tensors_of(each)[place.path] for each in (self.output, output))
+        return not torch.allclose(before, after, rtol=1e-3, atol=1e-3, equal_nan=True)
+
     def weighted(self, rule: str, divided: list[bool]) -> list[tuple[float, float]]:
         """Returns the sum and the weight of each term of the loss.
 
@@ -172,7 +188,10 @@ class Scorer:
             self._place = class_scores.find_place(whole.output, whole.targets, whole.gradient)
         if self._place and not whole.read_scores(self._place):
             self._place = None
-        if not self._place and not task.metrics:
+        if self._place and whole.scores_see_target(self._place):
+            self._place = None
+            self.notes.append("no accuracy, as the scores depend on the target; return those without a margin")
+        elif not self._place and not task.metrics:
             self.notes.append(
                 f"no accuracy, as the loss does not show which outputs are class scores; {HOW_TO_GET_ACCURACY}"
             )

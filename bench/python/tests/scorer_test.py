@@ -300,3 +300,13 @@ def test_class_shares_are_those_of_the_counted_targets():
     evaluate(runner, x, 7)
     sizes = PADDED[PADDED >= 0].bincount().tolist()
     assert runner.class_shares == sorted({size / sum(sizes) for size in sizes})
+
+
+@pytest.mark.parametrize("margin", [0, 0.5])
+def test_scores_that_depend_on_their_target_give_no_accuracy(margin):
+    def with_loss(scores, target):
+        shifted = scores[:, 0] - margin * F.one_hot(target, CLASSES)
+        return F.cross_entropy(shifted, target), shifted
+
+    runner, _ = start(Net(with_loss), None, LABELS[:, 0])
+    assert runner.has_accuracy == (margin == 0)
