@@ -1,4 +1,4 @@
-"""Reads a comm_bench result file (results/comm_schema.md): global attributes and one row per case."""
+"""Reads a comm_bench result file (results/schema.md): global attributes and one row per case."""
 
 from __future__ import annotations
 

@@ -121,7 +121,7 @@ std::vector<Case> standard_cases(int ranks) {
   return cases;
 }
 
-/// Collective. Returns the attributes of the result file (results/comm_schema.md). Latency and bandwidth are NaN with a single rank.
+/// Collective. Returns the attributes of the result file (results/schema.md). Latency and bandwidth are NaN with a single rank.
 harness::Columns describe(const exchange::Communicator& communicator, const harness::Cores& cores, const std::string& device,
                           const std::string& argv) {
   // No fit here: a shaped link lets short messages through faster, and a line through them would overstate its rate.
