@@ -11,7 +11,8 @@ import pytest
 from skewbench import Error, paths
 from skewbench.analysis.figures import figures
 from skewbench.analysis.papers import comparison, metrics, published, tables
-from skewbench.analysis.report import evaluations, table
+from skewbench.analysis.report import table
+from skewbench.analysis.report.evaluations import rows_of
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import results_file, stored, sweep_cases
 from skewbench.analysis.runs.outcome import Outcome
@@ -274,4 +275,4 @@ def test_the_network_and_the_route_are_named(make_run):
         "Virtual time is that of the slowest worker, on the network gaia, at 2 ms of compute per sample. "
         "Exact means travel by hub:1."
     )
-    assert evaluations.rows_of(outcome)[0]["mean_route_taken"] == "hub:1"
+    assert rows_of(outcome)[0]["mean_route_taken"] == "hub:1"
