@@ -138,8 +138,8 @@ def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
     for path in (paths.ROOT / "results/stored").glob("*.csv"):
         runs += stored.read(path)
     assert len({run.id for run in runs}) == len({run.name for run in runs}) > 3000
-    # A renamed option or a changed default would orphan them. Published splits need a dataset.
-    samples = {run.sweep: run for run in runs if not run.config["skew"].startswith("file:")}.values()
+    # A renamed option or a changed default would orphan them. Published splits and STL-FW need a dataset.
+    samples = {run.sweep: run for run in runs if "/file:" not in run.case}.values()
     grid = [run.sweep_options() for run in samples]
     cases = SweepFile({"name": "s", "reason": "r", "grid": grid}).cases(grid)
     assert [case.text for case in cases] == [run.case for run in samples]
