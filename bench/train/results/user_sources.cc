@@ -1,5 +1,7 @@
 #include "bench/train/results/user_sources.h"
 
+#include <fmt/format.h>
+
 #include <iterator>
 #include <numeric>
 #include <set>
@@ -42,7 +44,7 @@ std::string gather_user_sources(const exchange::Communicator& communicator, cons
 std::string first_changed_source(const std::string& earlier, const std::string& present) {
   for (const std::string& word : source_words(earlier)) {
     const std::size_t path = word.rfind(':') + 1;
-    if (present.find(" " + word.substr(0, path)) == present.npos) return word.substr(path);
+    if (present.find(fmt::format(" {}", word.substr(0, path))) == present.npos) return word.substr(path);
   }
   return "";
 }
