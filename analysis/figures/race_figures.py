@@ -58,13 +58,16 @@ def draw_map(grids: dict[str, Grid], caption: str, path: Path) -> None:
     colours = {name: look["color"] for name, look in zip(others, figure_style.distinct_looks(len(others)))}
     colours = {race.ALL_REDUCE: figure_style.COLOURS["all_reduce_sgd"]} | colours
 
+    if any(race.undecided(entrants) for grid in grids.values() for entrants in grid.values()):
+        caption += " ?: a method that missed had ended before the winner arrived."
+
     with plt.rc_context(figure_style.STYLE | {"axes.grid": False}):
-        figure, axes, _ = figure_style.panels(len(grids), "latency, one way", width=3.7, height=2.9, sharey=True)
+        figure, axes, _ = figure_style.panels(len(grids), "latency in ms, one way", width=3.7, height=2.9, sharey=True)
         for panel, (title, grid) in zip(axes, grids.items()):
             for (latency, bandwidth), entrants in grid.items():
                 _draw_cell(panel, latencies.index(latency), bandwidths.index(bandwidth), entrants, colours)
             panel.set(title=title, xlim=(-0.5, len(latencies) - 0.5), ylim=(-0.5, len(bandwidths) - 0.5))
-            panel.set_xticks(range(len(latencies)), [_latency_text(latency) for latency in latencies])
+            panel.set_xticks(range(len(latencies)), [f"{1000 * latency:g}" for latency in latencies])
             panel.set_yticks(range(len(bandwidths)), [_bandwidth_text(bandwidth) for bandwidth in bandwidths])
         axes[0].set_ylabel("bandwidth of a worker")
         figure.text(0, 1.12, layout.wrap(caption, width=112), va="bottom")
@@ -87,17 +90,14 @@ def _draw_cell(panel: plt.Axes, column: int, row: int, entrants: list[Entrant], 
     reference = next((entrant for entrant in entrants if entrant.name == race.ALL_REDUCE), winner)
     if reference is not winner:
         factor = reference.median.time / winner.median.time
-        text = f"{factor:.1f}×" if factor < 9.95 else f"{factor:.0f}×" if math.isfinite(factor) else ""
+        if math.isfinite(factor):
+            text = f"{factor:.1f}×" if factor < 9.95 else f"{factor:.0f}×"
         is_clear = all(own.time < other.time for own, other in zip(winner.runs, reference.runs))
     if race.undecided(entrants):
         text += "?"
     fill = {"facecolor": colours[winner.name], "alpha": 1 if is_clear else 0.35, "edgecolor": "white"}
     panel.add_patch(plt.Rectangle((column - 0.5, row - 0.5), 1, 1, **fill))
     panel.text(column, row, text, ha="center", va="center", color="white" if is_clear else figure_style.INK)
-
-
-def _latency_text(seconds: float) -> str:
-    return f"{seconds * 1e3:g} ms"
 
 
 def _bandwidth_text(bits: float) -> str:

@@ -11,18 +11,20 @@ from skewbench.analysis.report import layout, methods
 from skewbench.analysis.runs.results_file import Run
 
 IN_A_ROW = 3  # evaluations at or above the target. A single one would reward noise.
+LONGEST_NAME = 34  # with which the ranking fits into 80 columns
 ALL_REDUCE = "All-reduce"
 SHORT_GRAPHS = {"complete": "", "double_binary_trees": "two trees", "exponential_one_peer": "one peer"}
 
 
 def entrant_name(options: dict) -> str:
-    """Returns a name such as "FedAvg (every=10)" for the options of an entrant's [[grid]]."""
+    """Returns a name such as "FedAvg (every=10)" for an entrant's options. A long one omits the parameters."""
     algorithm, _, parameters = options["algorithm"].partition(":")
-    details = [parameter for parameter in parameters.split(",") if parameter]
+    algorithm = algorithm.rpartition("/")[2]
     graph = SHORT_GRAPHS.get(options["topology"], options["topology"].replace("stl_fw:", "STL-FW "))
     codec = options.get("codec", "none")
-    details += [graph, "" if codec == "none" else codec]
-    return methods.name(algorithm.rpartition("/")[2], details)
+    details = [graph, "" if codec == "none" else codec]
+    name = methods.name(f"{algorithm}:{parameters}", details)
+    return name if len(name) <= LONGEST_NAME else methods.name(algorithm, details)
 
 
 def counted(run: Run) -> np.ndarray:

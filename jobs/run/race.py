@@ -82,18 +82,25 @@ def entry_list(base: SweepFile, skew: str, guests: list[dict], options: dict, on
         only: a pattern for the names of the standing entrants that take part.
 
     Raises:
-        Error: if no entrant is left, or an option is invalid.
+        Error: if no entrant is left, two share a name, or an option is invalid.
     """
     options, trial = dict(options), dict(base.content["tune"])
     trial["holdout"] = options.pop("holdout", trial["holdout"])
     trial["epochs"] = min(trial["epochs"], options.get("epochs", trial["epochs"]), key=_steps)
     seeds = list(dict.fromkeys(choice["seed"] for choice in base.choices))
     standing = [choice for choice in base.choices if re.search(only, race.entrant_name(choice), re.IGNORECASE)]
+    if "task" in options:  # STL-FW needs the classes of one of the suite's datasets
+        standing = [choice for choice in standing if not choice["topology"].startswith("stl_fw")]
     entered = standing + [guest | {"seed": seed} for guest in guests for seed in seeds]
     choices = {}
     for choice in entered:
         choice = choice | {"skew": skew} | options
-        choices.setdefault((race.entrant_name(choice), choice["seed"]), choice)
+        name = race.entrant_name(choice)
+        other = choices.setdefault((name, choice["seed"]), choice)
+        if other["algorithm"] != choice["algorithm"]:
+            raise Error(
+                f"{other['algorithm']} and {choice['algorithm']} would both be called {name}; enter one of them"
+            )
     if not choices:
         raise Error(f"no entrant's name matches '{only}'")
     content = base.content | {"grid": list(choices.values()), "tune": trial}

@@ -7,11 +7,12 @@ import numpy as np
 import pytest
 
 from skewbench import Error
+from skewbench.analysis.report import race as report
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.sweeps import driver, sweep_file
 from skewbench.jobs.run import launch, race
-from skewbench.paths import program
+from skewbench.paths import ROOT, program
 
 # The short tour is a, c, b, d.
 LINKS = "from,to,latency,bandwidth\n" + "".join(
@@ -62,3 +63,17 @@ def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
     assert re.search(r"(?m)^D² \(ring\) ", printed)
     assert (tmp_path / "results/runs/race/race.svg").exists()
     assert cli(*arguments, "--dry-run", SKEWBENCH_WORK=str(tmp_path)).stdout == "Nothing needs training.\n"
+
+
+def test_the_page_follows_from_the_stored_runs_and_the_clock():
+    """Timing all entrants takes a minute, so the page has no generated blocks. This checks its cheapest row."""
+    file = race.entry_list(sweep_file.load(race.SWEEP), "dirichlet:0.01", [], {}, "^All-reduce$")
+    names = ["data_centre", "ethernet", "gaia", "regions", "edge"]
+    try:
+        races = race.results(file, [race.Network(name, name) for name in names], target=80)
+    except Error as error:
+        if "fashion" not in str(error).lower():
+            raise
+        pytest.skip(str(error))
+    (row,) = report.overview(dict(zip(names, races)), "").rows
+    assert f"| {' | '.join(row)} |" in (ROOT / "results/summaries/race.md").read_text(encoding="utf-8")
