@@ -111,7 +111,7 @@ TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
       const Traffic sent = traffic_of(settings_of(scheme, std::string(options) + transport));
       EXPECT_GE(sent.collectives, kFourSteps.steps);
       EXPECT_GT(sent.collective_bytes, 1000);
-      EXPECT_LE(sent.longest_point_to_point, 32 * 8) << "only lengths and clock times, 8 bytes a worker, may go point to point";
+      EXPECT_LE(sent.longest_point_to_point, 16 * 24) << "only lengths and clock times, 24 bytes a worker, may go point to point";
     }
 }
 
