@@ -88,8 +88,8 @@ Question read_question(const PlanOptions& options) {
   if (options.model.empty()) needed += " --model 40MB";
   REQUIRE(needed.empty(), "--compare is missing options; add, for example,{}", needed);
   REQUIRE(workers >= 1 && workers <= kMost, "topologies are compared for 1 to {} workers, not {}", kMost, workers);
-  Question question{
-      {}, workers, parse_quantity(options.model, "--model", kSizes), parse_quantity(options.compute, "--compute", kTimes), ""};
+  const double bytes = parse_quantity(options.model, "--model", kSizes), compute = parse_quantity(options.compute, "--compute", kTimes);
+  Question question{{}, workers, bytes, compute, ""};
   if (!options.network.empty()) {
     question.network = make_network(options.network, workers);
     question.links = "on " + options.network;

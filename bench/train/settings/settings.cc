@@ -148,9 +148,10 @@ exchange::Speeds read_speeds(const Settings& settings, const ChosenAlgorithm& al
   const auto spread = [&](const char* name, SpreadValues::Limits limits, Purpose purpose) {
     return SpreadValues(std::string("--") + name, options.text(name), limits, settings.workers, settings.hyper.seed, purpose);
   };
-  exchange::Speeds speeds{spread("sample-time", {0, 1e6}, Purpose::sample_time),
-                          {spread("latency", {0, 1e6}, Purpose::latency), spread("bandwidth", {1, 1e15}, Purpose::bandwidth)},
-                          topology::parse_route(options.text("mean-route"), settings.workers)};
+  exchange::Speeds speeds;
+  speeds.sample_time = spread("sample-time", {0, 1e6}, Purpose::sample_time);
+  speeds.network = {spread("latency", {0, 1e6}, Purpose::latency), spread("bandwidth", {1, 1e15}, Purpose::bandwidth)};
+  speeds.route = topology::parse_route(options.text("mean-route"), settings.workers);
   REQUIRE(options.text("mean-route") == standard.text("mean-route") || takes_exact_means(settings),
           "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
           settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
@@ -318,6 +319,9 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   if (algorithm.entry.runs_on == trees && options.text("topology") == "ring") options.set("topology", located["topology"] = "chain");
   if (algorithm.entry.runs_on == no_edges && options.text("topology") == standard.text("topology"))
     options.set("topology", located["topology"] = "none");
+  // GCC 12 may destroy a member twice if a later initialiser throws, so the options are parsed first.
+  const partitions::Augmentation augmentation = parse_augmentation(options.text("augment"));
+  const LearningRate learning_rate(options.number("lr"), options.text("lr-schedule"));
   Settings settings{.options = options,
                     .case_string = to_case_string(options),
                     .data = data,
@@ -328,9 +332,9 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
                     .has_images = has_images,
                     .workers = workers,
                     .topology = {},
-                    .learning_rate = LearningRate(options.number("lr"), options.text("lr-schedule")),
+                    .learning_rate = learning_rate,
                     .hyper = {},
-                    .augmentation = parse_augmentation(options.text("augment"))};
+                    .augmentation = augmentation};
   if (const std::string& topology = located["topology"]; !topology.empty()) {
     settings.topology = topology::make_topology(topology, workers, options.text("weights"));
     settings.topology.name = options.text("topology");
