@@ -9,6 +9,7 @@ from pathlib import Path
 
 import h5py
 import numpy as np
+import pytest
 import torch
 from examples import networks
 
@@ -99,6 +100,7 @@ class NetworksTest(FolderTest):
                 "resnet20", "group", 8, f"{algorithm} --epochs 20steps --workers 3 --batch 1 --lr 0.002 --trajectory"
             )
 
+    @pytest.mark.full
     def test_vgg11(self):
         """A trajectory of 20 steps would take 3 GB, so those compare only the losses and the consensus distance."""
         self.assert_agrees("vgg11", "none", 17, f"{GRADIENT} --workers 2 --batch 2")
