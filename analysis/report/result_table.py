@@ -211,7 +211,7 @@ class Grid:
 
     @property
     def own_score_names(self) -> list[str]:
-        """What runs with --eval-own have recorded."""
+        """The values that runs with --eval-own have recorded."""
         return sorted({name for run in self.runs for name in run.own_score_names})
 
     def values(self, option: str) -> list[str]:

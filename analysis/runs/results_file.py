@@ -54,7 +54,7 @@ METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a tas
 OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
 SUBOPTIMALITY = 0.5e-6
-# What readers are told about the runs of has_old_clock(), and about those that are void.
+# Messages about the runs of has_old_clock(), and about those that are void.
 OLD_CLOCK = "made with an older virtual clock, which overstated latencies; train them again for their times"
 VOID = "void, because its --stream ran on an older virtual clock"
 

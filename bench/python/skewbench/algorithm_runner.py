@@ -31,7 +31,7 @@ WORD = 8  # bytes; a checkpoint stores words
 
 
 class Message:
-    """What a worker has yielded. It travels as its tensors' bytes, without padding."""
+    """The tensors that a worker has yielded. They travel as their bytes, without padding."""
 
     def __init__(self, value: object, mean_type: torch.dtype) -> None:
         self.kind = TO_NEIGHBOURS
