@@ -49,6 +49,7 @@ COLUMNS = {
 RECORDED = (float, "workers")  # the same for every dataset in the group `recorded`
 GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
+BY_CLASS = "accuracy_by_class"  # [E, classes]. Older files lack it, so it is not among the COLUMNS, which digests cover
 CLOCK = "virtual_seconds"  # in the group `recorded`
 METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a task's own metric in that group
 OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
@@ -87,6 +88,7 @@ class Run:
     descriptions: dict[str, str]  # of the values in `recorded`
     evaluated_workers: np.ndarray
     class_histogram: np.ndarray | None = None  # [workers, classes]
+    accuracy_by_class: np.ndarray | None = None  # [E, classes] of the averaged model; not in older and stored runs
     topology: dict[str, str] = field(default_factory=dict)
     model: dict[str, str] = field(default_factory=dict)
     reason: str = ""  # for the verdict
@@ -361,7 +363,7 @@ def _read_text(path: Path) -> Run:
         datasets[HISTOGRAM] = np.array([counts.split() for counts in attributes[HISTOGRAM].split("\t")], int)
     shapes = _row_shapes(attributes, datasets)
     for index, name in enumerate(names):
-        kind, axis = COLUMNS.get(name, RECORDED)
+        kind, axis = (float, "classes") if name == BY_CLASS else COLUMNS.get(name, RECORDED)
         datasets[name] = np.array([row[index].split() for row in rows], kind).reshape(len(rows), *shapes[axis])
     writer = attributes["pid_space"], int(attributes["pid"]), attributes["started_utc"]
     is_running = path.name.endswith(".running.txt") and writer_may_live(path, *writer)
@@ -383,6 +385,7 @@ def _row_shapes(attributes: dict[str, str], datasets) -> dict[str, list[int]]:
         "workers": [int(attributes["config/workers"])],
         "ranks": [int(attributes["environment/ranks"])],
         "evaluated workers": [len(datasets["evaluated_workers"])],
+        "classes": [datasets[HISTOGRAM].shape[-1] if HISTOGRAM in datasets else 0],
     }
 
 
@@ -416,6 +419,8 @@ def _make_run(path: Path, state: str, attributes: dict[str, str], datasets) -> R
         raise ValueError("its epochs are not increasing")
     if HISTOGRAM in datasets:
         run.class_histogram = _checked(HISTOGRAM, datasets[HISTOGRAM], int, [*shapes["workers"], None])
+    if BY_CLASS in datasets:
+        run.accuracy_by_class = column(BY_CLASS, float, "classes")
     # A variant such as ranks=4,mpi=tcp counts like options of the driver.
     run.config.update(re.findall(r"([^,=]+)=?([^,]*)", run.environment.get("variant", "")))
     return run

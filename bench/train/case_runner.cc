@@ -174,6 +174,7 @@ class TypedCaseRunner : public CaseRunner {
     if (const std::string collapse = evaluator_->describe_collapse(); !collapse.empty())
       warning += warning.empty() ? collapse : "; " + collapse;
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
+    if (file_) progress_->participation(file_->description(), past_.rows.back());
     if (settings_.save_model != "none") agreed([&] { save_models(settings_, data_, ctx_, *evaluator_, file_.get()); });
     finish("PASSED", "", warning);
   }
@@ -275,7 +276,7 @@ class TypedCaseRunner : public CaseRunner {
                          {"flops_per_sample", format(task.flops_per_sample())}};
     if (!std::isnan(task.lowest_loss())) description.model.emplace_back("lowest_loss", format(task.lowest_loss()));
     description.edges = edges_to_store(settings_.topology);
-    if (ctx_.task().has_classes() || data_.dataset.classes > 1)
+    if (evaluator_->classes() > 0)
       description.class_histogram = partitions::class_histogram(data_.partition, data_.dataset.train.labels, data_.dataset.classes);
     for (const auto& share : data_.partition) description.samples.push_back(std::ssize(share));
     if (settings_.options.text("skew") == "groups")
@@ -324,6 +325,7 @@ class TypedCaseRunner : public CaseRunner {
     row.accuracy_top5 = std::move(numbers.accuracy_top5);
     row.loss_of_average = numbers.loss_of_average;
     row.accuracy_of_average = numbers.accuracy_of_average;
+    row.accuracy_by_class = std::move(numbers.accuracy_by_class);
     row.consensus_distance = numbers.consensus_distance;
     std::string scores = evaluator_->describe_metrics();
     if (own_scores_) scores += (scores.empty() ? "" : "  ") + own_scores_->evaluate(step == 0 ? ctx_.x : evaluator_->models());

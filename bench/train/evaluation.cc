@@ -33,6 +33,15 @@ void join_ranks(const exchange::Communicator& communicator, std::vector<Evaluati
                          communicator.handle()));
 }
 
+/// Divides each class's hits by its samples. All are NaN unless the hits add up to `correct`, which shows that the task has counted them.
+std::vector<double> accuracy_by_class(std::vector<double> hits, const Batch& samples, double correct) {
+  if (hits.empty() || std::accumulate(hits.begin(), hits.end(), 0.0) != correct) return std::vector<double>(hits.size(), std::nan(""));
+  std::vector<double> sizes(hits.size());
+  for (int64_t k = 0; k < samples.count; ++k) ++sizes[static_cast<std::size_t>(samples.labels[k])];
+  for (std::size_t c = 0; c < hits.size(); ++c) hits[c] = sizes[c] > 0 ? hits[c] / sizes[c] : std::nan("");
+  return hits;
+}
+
 }  // namespace
 
 std::vector<int64_t> evaluation_steps(double interval, int64_t steps) {
@@ -54,8 +63,7 @@ Evaluator<T>::Evaluator(Context<T>& ctx, const partitions::Dataset& dataset, int
   const int64_t count = std::min(samples, dataset.test.count);
   subset_.resize(static_cast<std::size_t>(count));  // a task without labels takes the first samples
   std::iota(subset_.begin(), subset_.end(), int64_t{0});
-  if (ctx.task().has_classes() || dataset.classes > 1)
-    subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
+  if (classes() > 0) subset_ = partitions::balanced_subset(dataset.test.labels, dataset.classes, count, ctx.hyper().seed);
   subset_samples_.resize(static_cast<std::size_t>(count * dataset.shape.bytes()));
   partitions::gather(dataset.test, dataset.shape, subset_, subset_samples_.data());
   for (const int64_t index : subset_) subset_labels_.push_back(dataset.test.labels[static_cast<std::size_t>(index)]);
@@ -152,11 +160,13 @@ EvaluationNumbers Evaluator<T>::evaluate_models(const Vectors<T>& x, bool full, 
     numbers.accuracy_top5.push_back(if_classes(evaluation.accuracy_top5()));
     numbers.metrics.push_back(evaluation.metrics);
   }
-  const Evaluation average = evaluate_in_blocks(mean, samples);
+  std::vector<double> correct_by_class(static_cast<std::size_t>(classes()));
+  const Evaluation average = evaluate_in_blocks(mean, samples, correct_by_class);
   if (average.loss_weight == 0)
     throw AgreedError(fmt::format("the loss counts no target in the {} test samples that are evaluated", samples.count));
   numbers.loss_of_average = average.loss();
   numbers.accuracy_of_average = if_classes(average.accuracy());
+  numbers.accuracy_by_class = accuracy_by_class(correct_by_class, samples, if_classes(average.correct));
   numbers.metrics_of_average = average.metrics;
   return numbers;
 }
@@ -213,17 +223,20 @@ std::vector<Evaluation> Evaluator<T>::evaluate_workers(const Vectors<T>& x, cons
 }
 
 template <class T>
-Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples) {
+Evaluation Evaluator<T>::evaluate_in_blocks(const T* parameters, const Batch& samples, std::span<double> correct_by_class) {
   const auto& communicator = ctx_.exchange().communicator();
   const int64_t length = ctx_.task().evaluations_add_up() ? kBlock : samples.count;
   const int64_t blocks = (samples.count + length - 1) / length;
   std::vector<Evaluation> parts(static_cast<std::size_t>(blocks));
   for (int64_t block = communicator.rank(); block < blocks; block += communicator.size()) {
     const int64_t first = block * length, count = std::min(length, samples.count - first);
-    parts[static_cast<std::size_t>(block)] =
-        ctx_.task().evaluate(parameters, {count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first, nullptr});
+    Batch part{count, samples.samples + first * dataset_.shape.bytes(), samples.labels + first};
+    part.correct_by_class = correct_by_class;
+    parts[static_cast<std::size_t>(block)] = ctx_.task().evaluate(parameters, part);
   }
   join_ranks(communicator, parts);
+  if (!correct_by_class.empty())  // whole numbers, so the order of the sum does not matter
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, correct_by_class.data(), classes(), MPI_DOUBLE, MPI_SUM, communicator.handle()));
   Evaluation sum = parts.front();
   for (std::size_t block = 1; block < parts.size(); ++block) sum.add(parts[block]);
   return sum;

@@ -16,6 +16,7 @@ struct EvaluationNumbers {
   int64_t evaluated_samples = 0;
   std::vector<double> loss, accuracy, accuracy_top5;  ///< per evaluated worker; accuracies are NaN for a task without classes
   double loss_of_average = 0, accuracy_of_average = 0;
+  std::vector<double> accuracy_by_class;  ///< of the averaged model; NaN for a class without samples, and if the task cannot tell
   std::vector<std::array<double, kMaxMetrics>> metrics;  ///< per evaluated worker, in the order of Task::metric_names()
   std::array<double, kMaxMetrics> metrics_of_average{};
   std::vector<int> workers_at_chance;
@@ -37,6 +38,9 @@ class Evaluator {
   void check_sample_counts(bool full) const;
 
   const std::vector<int32_t>& evaluated_workers() const { return evaluated_; }
+
+  /// Returns the number of classes, or 0 for a task that has neither an accuracy nor labels.
+  int classes() const { return ctx_.task().has_classes() || dataset_.classes > 1 ? dataset_.classes : 0; }
 
   const Vectors<T>& models() const { return models_; }  ///< whole after evaluate() or average_model()
 
@@ -64,7 +68,7 @@ class Evaluator {
   const T* mean_of(const Vectors<T>& x);
   std::vector<int64_t> samples_for(int worker, int64_t count, bool full) const;
   std::vector<Evaluation> evaluate_workers(const Vectors<T>& x, const Batch& samples, bool full);
-  Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples);
+  Evaluation evaluate_in_blocks(const T* parameters, const Batch& samples, std::span<double> correct_by_class);
 
   Context<T>& ctx_;
   const partitions::Dataset& dataset_;

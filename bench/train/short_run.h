@@ -97,6 +97,7 @@ inline void expect_same_outcome(const Outcome& got, const Outcome& want) {
     expect_same(a.loss, b.loss, "loss");
     expect_same(a.accuracy, b.accuracy, "accuracy");
     expect_same(a.accuracy_top5, b.accuracy_top5, "top-5 accuracy");
+    expect_same(a.accuracy_by_class, b.accuracy_by_class, "accuracy by class");
     expect_same({a.loss_of_average, a.accuracy_of_average}, {b.loss_of_average, b.accuracy_of_average}, "mean model");
   }
 }

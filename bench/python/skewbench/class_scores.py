@@ -46,14 +46,13 @@ class Predictions:
         pull = self.pull[self.is_counted]
         return len(pull) == 0 or bool(pull.min() > 0.98 * pull.max())
 
-    def hits(self) -> tuple[int, int]:
-        """Returns the top-1 and the top-5 hits. Ties go to the lower class. A NaN score is a miss."""
+    def hits(self, top: int) -> Tensor:
+        """Returns the targets that are among the `top` scores. Ties go to the lower class. A NaN score is a miss."""
         target = self.target[:, None]
         target_score = self.scores.gather(1, target)
         classes = torch.arange(self.scores.shape[1], device=target.device)
         beats_target = (self.scores > target_score) | ((self.scores == target_score) & (classes < target))
-        place = beats_target.sum(1)[~self.scores.isnan().any(1)]
-        return (place < 1).sum().item(), (place < 5).sum().item()
+        return self.target[(beats_target.sum(1) < top) & ~self.scores.isnan().any(1)]
 
 
 class OriginWatcher(TermWatcher):

@@ -173,6 +173,7 @@ class Scorer:
         metric_names: the other entries of metrics=.
         adds_up: whether the results of two evaluations can be added.
         class_shares: the distinct shares that the classes had among the targets of the last evaluation, if known.
+        class_counts: (class, targets, top-1 hits) for each class in the last evaluation, if the loss shows the scores.
         notes: sentences for the log.
     """
 
@@ -181,6 +182,7 @@ class Scorer:
         self.metric_names = [name for name in task.metrics if name != "accuracy"]
         self.notes = []
         self.class_shares = []
+        self.class_counts = []
         self._place = None
         probes = [self._samples_with_targets(loader, count) for count in PROBE_SAMPLES]
         whole = self._observe(loader(probes[0] + probes[1]))
@@ -251,8 +253,8 @@ class Scorer:
 
     def _reset(self) -> None:
         self._loss = _LossSums()
-        self._top1 = self._top5 = self._targets = 0
-        self._class_sizes = Counter()
+        self._top5 = self._targets = 0
+        self._class_sizes, self._class_hits = Counter(), Counter()
         self._metrics = Metrics(self._task.metrics)
 
     def add(self, load: Loader) -> None:
@@ -269,9 +271,8 @@ class Scorer:
         self._loss.add(seen.weighted(rule, self._divided))
         self._targets += seen.counted
         if seen.predictions:
-            top1, top5 = seen.predictions.hits()
-            self._top1 += top1
-            self._top5 += top5
+            self._class_hits.update(seen.predictions.hits(1).tolist())
+            self._top5 += len(seen.predictions.hits(5))
             self._class_sizes.update(seen.predictions.target.tolist())
         elif "accuracy" in self._task.metrics and _is_one_class_each(seen.target):
             self._class_sizes.update(seen.target.tolist())
@@ -281,12 +282,14 @@ class Scorer:
     def finish(self) -> tuple[float, ...]:
         """Ends an evaluation. Returns the fields of Evaluation in bench/train/tasks/task.h, in their order."""
         loss_sum, loss_weight = self._loss.total()
-        top1, top5, targets = self._top1, self._top5, self._targets
+        top1, top5, targets = sum(self._class_hits.values()), self._top5, self._targets
         values = self._metrics.compute()
         if "accuracy" in values:
             top1, top5, targets = values.pop("accuracy"), math.nan, 1
         total = sum(self._class_sizes.values())
         self.class_shares = sorted({size / total for size in self._class_sizes.values()})
+        if self._place:
+            self.class_counts = [(label, size, self._class_hits[label]) for label, size in self._class_sizes.items()]
         self._reset()
         return loss_sum, top1, top5, loss_weight, targets, *values.values()
 

@@ -172,6 +172,9 @@ class TaskServer:
     def _class_shares(self):
         return self._runner.class_shares
 
+    def _class_counts(self):
+        return [number for counts in self._runner.class_counts for number in counts]
+
     def _read_batch(self, count, samples, labels):
         if self._takes_images:
             return self._data.read_images(samples, count), tensor_at(labels, count, "int32").long()

@@ -318,3 +318,8 @@ class TaskRunner:
     def class_shares(self) -> list[float]:
         """The distinct shares of the classes among the targets of the last evaluation. Empty if they are unknown."""
         return self._scorer.class_shares
+
+    @property
+    def class_counts(self) -> list[tuple[int, int, int]]:
+        """(class, targets, top-1 hits) for each class in the last evaluation. Empty if they are unknown."""
+        return self._scorer.class_counts

@@ -149,6 +149,7 @@ class Training(TaskTest):
             "loss",
             "accuracy",
             "accuracy_top5",
+            "accuracy_by_class",
             "loss_of_average",
             "consensus_distance",
             "payload_bytes",

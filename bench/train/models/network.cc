@@ -187,9 +187,21 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, int64_t n, const 
   return loss;
 }
 
+/// Scores the logits of the latest forward pass one by one, on the host.
 template <class T>
-auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels) -> Evaluation {
-  if (&on_stream() != this) return on_stream().evaluate(parameters, n, images, labels);
+void BasicNetwork<T>::read_hits(int64_t count, const int32_t* labels, uint8_t* hits) {
+  std::vector<T> logits(static_cast<std::size_t>(count * classes()));
+  memory().download(logits.data(), activation(static_cast<int>(nodes_.size())), std::ssize(logits) * int64_t{sizeof(T)});
+  for (int64_t k = 0; k < count; ++k) {
+    softmax_cross_entropy::Evaluation one;
+    run_ref(softmax_cross_entropy::BasicEvaluate<T>{1, classes(), logits.data() + k * classes(), labels + k, &one});
+    hits[k] = one.correct == 1;
+  }
+}
+
+template <class T>
+auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, uint8_t* hits) -> Evaluation {
+  if (&on_stream() != this) return on_stream().evaluate(parameters, n, images, labels, hits);
   using Sums = softmax_cross_entropy::Evaluation;
   Sums total;
   const LabelledImages<T> samples{n, images, labels, nullptr};
@@ -206,6 +218,7 @@ auto BasicNetwork<T>::evaluate(const T* parameters, int64_t n, const uint8_t* im
           const T* const logits = network.forward(part, all(), /*is_evaluation=*/true);
           backend_.run(softmax_cross_entropy::BasicEvaluate<T>{count, classes(), logits, part.labels, result});
         });
+        if (hits) network.read_hits(count, labels + first, hits + first);
       },
       [&](int64_t, int64_t) {
         for (Sums& part : sums) total += std::exchange(part, {});
@@ -245,7 +258,10 @@ double BasicNetwork<T>::loss_and_gradient(const T* parameters, const Batch& batc
 
 template <class T>
 Evaluation BasicNetwork<T>::evaluate(const T* parameters, const Batch& samples) {
-  Evaluation sums = evaluate(parameters, samples.count, reinterpret_cast<const uint8_t*>(samples.samples), samples.labels);
+  std::vector<uint8_t> hits(samples.correct_by_class.empty() ? 0 : static_cast<std::size_t>(samples.count));
+  const auto* const images = reinterpret_cast<const uint8_t*>(samples.samples);
+  Evaluation sums = evaluate(parameters, samples.count, images, samples.labels, hits.empty() ? nullptr : hits.data());
+  for (std::size_t k = 0; k < hits.size(); ++k) samples.correct_by_class[static_cast<std::size_t>(samples.labels[k])] += hits[k];
   sums.is_at_chance = is_at_chance_level(sums.accuracy(), class_shares({samples.labels, static_cast<std::size_t>(samples.count)}));
   return sums;
 }

@@ -112,8 +112,9 @@ class BasicNetwork : public Task<T> {
   /// Backpropagates that gradient through the layers before the cut.
   void backward_from(int cut, const T* cut_gradient, int64_t count, T* gradient);
 
-  /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any.
-  Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels);
+  /// Evaluates n samples in micro-batches. Batch norm uses its running statistics, if it has any. `hits` is null, or receives [n]
+  /// whether each sample was classified correctly.
+  Evaluation evaluate(const T* parameters, int64_t n, const uint8_t* images, const int32_t* labels, uint8_t* hits = nullptr);
 
   /// Overrides the architecture's micro-batch size.
   void set_micro_batch(int64_t samples);
@@ -134,6 +135,7 @@ class BasicNetwork : public Task<T> {
   Layers all() const { return {0, nodes_.size()}; }
   void set_parameters(const T* parameters, Layers layers);
   const T* forward(const LabelledImages<T>& staged, Layers layers, bool is_evaluation);
+  void read_hits(int64_t count, const int32_t* labels, uint8_t* hits);
   LabelledImages<T> images_of(const Batch& batch);
   LayerCall<T> layer_call(std::size_t layer, int64_t first, int64_t count);
   void add_loss(const LabelledImages<T>& staged, const Node& classifier, double normaliser, T* losses, double& loss);

@@ -22,7 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr char kPartial[] = ".checkpoint.partial";  // written only by the owner of the result's lock
-constexpr char kFormat[] = "skewbench checkpoint 1\n";
+constexpr char kFormat[] = "skewbench checkpoint 2\n";
 constexpr int64_t kPieceBytes = 4 << 20;  // maximum message size between ranks
 
 bool is_requested() {
@@ -262,9 +262,8 @@ Past Checkpoints::read(const StateTable& state) {
 
   const File file = communicator_.rank() == 0 ? open_file(path, "rb") : File(nullptr, std::fclose);
   Stream stream(communicator_, Stream::Direction::read, file.get());
-  std::string case_string, program, saved_data;
-  transfer_marker(stream, kFormat);
-  for (std::string* text : {&case_string, &program, &saved_data}) stream.transfer(*text);
+  std::string format, case_string, program, saved_data;
+  for (std::string* text : {&format, &case_string, &program, &saved_data}) stream.transfer(*text);
   REQUIRE(case_string == identity_.case_string, "{} belongs to case {}, not {}; move it away", path, case_string, identity_.case_string);
   const std::string saved_sources = saved_data.substr(std::min(saved_data.find(' '), saved_data.size()));  // they follow the hash
   saved_data.resize(saved_data.size() - saved_sources.size());
@@ -277,6 +276,7 @@ Past Checkpoints::read(const StateTable& state) {
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to discard it", changed,
           path);
   if (!is_same && rules_.if_changed == IfChanged::restart) return past;
+  REQUIRE(format == kFormat, "{} has another format than this program writes; pass --if-changed restart to discard it", path);
   stream.transfer(past.history);
   stream.transfer(past.costs);
   stream.transfer(past.rows);

@@ -23,6 +23,23 @@ bool shows_on_terminal(std::FILE* out) {
          std::string_view(target) != "/dev/null";  // a pipe or a file otherwise
 }
 
+/// Returns a row's value for each worker. It is empty if the run does not record `name`.
+std::vector<double> recorded_in(const RunDescription& run, const EvaluationRow& row, const std::string& name) {
+  for (std::size_t k = 0; k < run.recorded.size(); ++k)
+    if (run.recorded[k].first == name) return row.recorded[k];
+  return {};
+}
+
+/// Empty if no class has an accuracy.
+std::string worst_and_best_class(const std::vector<double>& accuracy) {
+  std::vector<std::size_t> known;
+  for (std::size_t c = 0; c < accuracy.size(); ++c)
+    if (!std::isnan(accuracy[c])) known.push_back(c);
+  if (known.empty()) return "";
+  const auto [worst, best] = std::ranges::minmax(known, {}, [&](std::size_t c) { return accuracy[c]; });
+  return fmt::format("  worst class {}: {:.1f} %  best {}: {:.1f} %", worst, 100 * accuracy[worst], best, 100 * accuracy[best]);
+}
+
 }  // namespace
 
 Progress::Progress(std::FILE* out, bool is_active, int64_t steps, double epochs)
@@ -74,6 +91,17 @@ void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) 
   if (row.samples > 0 && training > 0) line += fmt::format("  {:.0f} samples/s", static_cast<double>(row.samples) / training);
   fmt::print(out_, "{}\n", line);
   std::fflush(out_);
+}
+
+void Progress::participation(const RunDescription& run, const EvaluationRow& row) {
+  const std::vector<double> shares = recorded_in(run, row, "share_of_updates"), staleness = recorded_in(run, row, "staleness");
+  if (shares.empty()) return;
+  std::string line = fmt::format("shares {:.3g} to {:.3g} %", 100 * std::ranges::min(shares), 100 * std::ranges::max(shares));
+  double mean = 0;
+  for (std::size_t i = 0; i < staleness.size(); ++i)
+    if (shares[i] > 0) mean += shares[i] * staleness[i];
+  if (!staleness.empty()) line += fmt::format("  staleness {:.1f}", mean);
+  headline(line + worst_and_best_class(row.accuracy_by_class));
 }
 
 }  // namespace skewbench::train

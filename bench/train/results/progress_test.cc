@@ -61,6 +61,20 @@ std::string shown(int64_t steps, double epochs, Use use) {
   return text;
 }
 
+TEST(Progress, ARunWithSharesEndsWithOneLine) {
+  RunDescription run;
+  EvaluationRow row = example_row();
+  const auto line = [&] { return logged(true, [&](Progress& progress) { progress.participation(run, row); }); };
+  EXPECT_EQ(line(), "");
+  run.recorded = {{"share_of_updates", ""}};
+  row.recorded = {{0, 0.25, 0.75}};
+  EXPECT_EQ(line(), "shares 0 to 75 %\n");
+  run.recorded.emplace_back("staleness", "");
+  row.recorded.push_back({kNan, 10, 2});
+  row.accuracy_by_class = {kNan, 0.97, 0.412, 0.5};
+  EXPECT_EQ(line(), "shares 0 to 75 %  staleness 4.0  worst class 2: 41.2 %  best 1: 97.0 %\n");
+}
+
 TEST(Progress, AnEvaluationIsOneLine) {
   EXPECT_EQ(logged(true, [](Progress& progress) { progress.evaluation(example_row()); }),
             "epoch 1.50  loss 0.5 [0.25 0.75]  accuracy 85.0 % [80.1 89.9]  average 91.2 %  consensus 0.12  12.3 s\n");

@@ -58,6 +58,7 @@ inline std::vector<std::pair<std::string, std::vector<double>>> expected_row(int
           {"accuracy_top5", {x + 8.5, x + 9.5}},
           {"loss_of_average", {x + 10}},
           {"accuracy_of_average", {x + 11}},
+          {"accuracy_by_class", {x + 11.25, x + 11.5}},
           {"consensus_distance", {x + 12}},
           {"payload_bytes", {x + 13, x + 14, x + 15}},
           {"wire_bytes", {x + 16, x + 17, x + 18}},
@@ -86,6 +87,7 @@ inline EvaluationRow make_row(int r) {
   row.accuracy_top5 = {x + 8.5, x + 9.5};
   row.loss_of_average = x + 10;
   row.accuracy_of_average = x + 11;
+  row.accuracy_by_class = {x + 11.25, x + 11.5};
   row.consensus_distance = x + 12;
   row.payload_bytes = {k + 13, k + 14, k + 15};
   row.wire_bytes = {k + 16, k + 17, k + 18};

@@ -46,6 +46,7 @@ struct EvaluationRow {
   bool full = false;
   std::vector<double> loss, accuracy, accuracy_top5;  ///< [m]
   double loss_of_average = 0, accuracy_of_average = 0, consensus_distance = 0;
+  std::vector<double> accuracy_by_class;                                                                 ///< [K]
   std::vector<int64_t> payload_bytes, wire_bytes;                                                        ///< [n]
   std::vector<double> seconds_compute, seconds_exchange, seconds_wait, seconds_mix, seconds_evaluation;  ///< [R]
   double seconds_total = 0;
@@ -62,6 +63,8 @@ class ResultFile {
   /// Atomically creates NAME.running.txt for `path` = NAME.h5, with the `rows` of a resumed run. Throws as require_startable() does.
   /// The file of a dead process is replaced if `rows` covers it, and is moved aside otherwise.
   ResultFile(const std::string& path, const RunDescription& description, const std::vector<EvaluationRow>& rows = {});
+
+  const RunDescription& description() const { return run_; }
 
   /// Appends one line and flushes it. Throws without writing if the row has the wrong shape or the file was deleted.
   void append(const EvaluationRow& row);

@@ -13,7 +13,7 @@ namespace skewbench::train::result_formats {
 
 using Field = std::variant<double EvaluationRow::*, int64_t EvaluationRow::*, bool EvaluationRow::*, std::vector<double> EvaluationRow::*,
                            std::vector<int64_t> EvaluationRow::*>;
-enum class Width { one, evaluated, workers, ranks };
+enum class Width { one, evaluated, workers, ranks, classes };
 struct Column {
   const char* name;
   Field field;
@@ -33,6 +33,7 @@ inline constexpr Column kColumns[] = {
     {"accuracy_top5", &EvaluationRow::accuracy_top5, Width::evaluated},
     {"loss_of_average", &EvaluationRow::loss_of_average},
     {"accuracy_of_average", &EvaluationRow::accuracy_of_average},
+    {"accuracy_by_class", &EvaluationRow::accuracy_by_class, Width::classes},
     {"consensus_distance", &EvaluationRow::consensus_distance},
     {"payload_bytes", &EvaluationRow::payload_bytes, Width::workers},
     {"wire_bytes", &EvaluationRow::wire_bytes, Width::workers},
@@ -47,6 +48,7 @@ inline constexpr Column kColumns[] = {
 /// Returns the number of values per row in a column.
 inline std::size_t width_of(Width width, const RunDescription& run) {
   if (width == Width::evaluated) return run.evaluated_workers.size();
+  if (width == Width::classes) return run.class_histogram.empty() ? 0 : run.class_histogram.front().size();
   return static_cast<std::size_t>(width == Width::workers ? run.workers : width == Width::ranks ? run.ranks : 1);
 }
 

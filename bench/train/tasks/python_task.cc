@@ -4,8 +4,10 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include <cmath>
 #include <cstring>
 #include <iterator>
+#include <map>
 #include <numeric>
 
 #include "bench/train/models/network.h"
@@ -160,7 +162,19 @@ Evaluation PythonTask::evaluate(const float* parameters, const Batch& samples) {
   reply = call("class_shares");
   const std::vector<double> shares(std::istream_iterator<double>(reply), {});
   sums.is_at_chance = is_at_chance_level(sums.accuracy(), shares);
+  if (!samples.correct_by_class.empty()) add_hits_by_class(samples);
   return sums;
+}
+
+/// The labels of a task may be anything to split by. They count as classes only if they are the targets that the loss has counted.
+void PythonTask::add_hits_by_class(const Batch& samples) {
+  std::map<int64_t, int64_t> labelled, counted, hits;
+  for (int64_t k = 0; k < samples.count; ++k) ++labelled[samples.labels[k]];
+  std::istringstream reply = call("class_counts");
+  for (int64_t target = 0; reply >> target;) reply >> counted[target] >> hits[target];
+  const bool are_classes = counted == labelled;
+  for (const auto& [label, size] : labelled)
+    samples.correct_by_class[static_cast<std::size_t>(label)] += are_classes ? static_cast<double>(hits[label]) : std::nan("");
 }
 
 void PythonTask::save_model(const float* parameters, const std::string& path, const std::string& group) {

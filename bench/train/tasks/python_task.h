@@ -50,6 +50,7 @@ class PythonTask : public Task<float> {
   std::istringstream call(const std::string& request) const;
   std::string answer(const std::string& question, std::istream& words) const;
   partitions::Dataset& images() const;
+  void add_hits_by_class(const Batch& samples);
   std::vector<int64_t> read_groups(const std::string& part);
 
   int64_t vector_bytes() const { return layout_.size() * int64_t{sizeof(float)}; }

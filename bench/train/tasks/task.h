@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,7 @@ struct Batch {
   int64_t before = 0;                        ///< samples it drew earlier; with `worker`, the key of the task's random numbers
   const int64_t* numbers = nullptr;          ///< [count] indices into the training set, or null if unknown
   augment::Problem change{};                 ///< image geometry for `changes`
+  std::span<double> correct_by_class{};      ///< empty, or [classes]: evaluate() adds its hits by label, or NaN if labels are no classes
 };
 
 /// The training loss of a batch in which no target counts, as when all are padding. It is left out of the mean, and is no divergence.

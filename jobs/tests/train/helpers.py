@@ -52,6 +52,7 @@ BITS = (
     "accuracy_top5",
     "loss_of_average",
     "accuracy_of_average",
+    "accuracy_by_class",
     "consensus_distance",
     "payload_bytes",
 )

@@ -95,9 +95,8 @@ class Restart(RunTest):
         """Checks the rows that a stopped run has left and returns their number."""
         run = read_run(self.out.with_suffix(".running.txt"))
         self.assertEqual((run.state, run.verdict, run.ended), ("interrupted", "NOT_VERIFIED", ""))
-        self.assert_same_bits(
-            run.rows | {"full": run.rows["full"].astype("uint8")}, rows_of(self.want, run.evaluations)
-        )
+        rows = run.rows | {"full": run.rows["full"].astype("uint8"), "accuracy_by_class": run.accuracy_by_class}
+        self.assert_same_bits(rows, rows_of(self.want, run.evaluations))
         return run.evaluations
 
     def restart(self, fault, message, options=ON_REQUEST, left=()):

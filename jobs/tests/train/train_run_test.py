@@ -93,6 +93,7 @@ class Contents(RunTest):
             "accuracy_top5": (f8, (e, n)),
             "loss_of_average": (f8, (e,)),
             "accuracy_of_average": (f8, (e,)),
+            "accuracy_by_class": (f8, (e, 4)),
             "consensus_distance": (f8, (e,)),
             "payload_bytes": (i8, (e, n)),
             "wire_bytes": (i8, (e, n)),
