@@ -133,6 +133,7 @@ def panels(
     height: float = 2.4,
     gap: float = 0.3,
     sharey: bool | str = False,
+    sharex: bool = True,
 ) -> tuple[plt.Figure, list[plt.Axes], int]:
     """Returns the figure, the axes and the number of columns. Sizes are in inches and exclude labels."""
     if columns is None:
@@ -142,7 +143,7 @@ def panels(
     size = (columns * (width + gap) - gap, rows * (height + row_gap) - row_gap)
     spacing = {"left": 0, "right": 1, "bottom": 0, "top": 1, "wspace": gap / width, "hspace": row_gap / height}
     figure, grid = plt.subplots(
-        rows, columns, sharex=True, sharey=sharey, squeeze=False, figsize=size, gridspec_kw=spacing
+        rows, columns, sharex=sharex, sharey=sharey, squeeze=False, figsize=size, gridspec_kw=spacing
     )
     axes = list(grid.flat[:count])
     for unused in grid.flat[count:]:

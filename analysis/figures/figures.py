@@ -15,7 +15,8 @@ from skewbench.analysis.figures.curves import Curve, Quantity
 from skewbench.analysis.figures.figure_style import QUIET, plt, ticker
 from skewbench.analysis.report import speed_up, table
 from skewbench.analysis.report.result_table import CLOCKS, METRICS, Grid
-from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, Run
+from skewbench.analysis.runs.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
+from skewbench.analysis.runs.stored import StoredRun
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])
 PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() / 1e6, log=True)
@@ -23,6 +24,8 @@ PAYLOAD = Quantity("sent per worker (MB)", lambda run: run.payload_per_worker() 
 ROUNDING_OF_FLOAT = 1e-4
 ROUNDING_OF_DOUBLE = 1e-12
 DOUBLE_MODELS = ("quadratics", "pca")
+PARTICIPATION = {SHARE, STALENESS, "samples_seen", "rounds"}  # recorded values for which participation() stands
+MOST_BARS = 50  # in a panel; more values are drawn as dots
 
 
 @dataclass
@@ -50,9 +53,18 @@ def draw_figures(grid: Grid, folder: Path) -> dict[str, Drawing]:
 def _drawings(grid: Grid) -> Iterator[tuple[str, Drawing | None]]:
     for draw in FIGURES:
         yield draw.__name__, draw(grid)
-    recording = [curve for curve in curves.all_curves(grid) if curve.cell.runs[0].recorded.keys() - {CLOCK}]
+    recording = [curve for curve in curves.all_curves(grid) if _has_other_values(curve.cell.runs[0])]
     for number, curve in enumerate(recording, 1):
         yield f"recorded_{number}", recorded_values(grid, curve)
+    uneven = [curve for curve in curves.all_curves(grid) if SHARE in curve.cell.runs[0].recorded]
+    for number, curve in enumerate(uneven, 1):
+        yield f"participation_{number}", participation(curve)
+
+
+def _has_other_values(run: Run) -> bool:
+    """Returns whether the run has recorded something that only recorded_values() would show."""
+    others = run.recorded.keys() - {CLOCK}
+    return bool(others - PARTICIPATION if SHARE in others else others)
 
 
 def _accuracy(grid: Grid) -> Quantity:
@@ -308,6 +320,47 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
             panel.set_ylim(bottom=0)
     caption = "What the run recorded. The thick line is the mean; thin lines show the workers if they differ."
     return Drawing(figure, f"{curve.name} at {curve.skew}, seed {run.config['seed']}", caption)
+
+
+def participation(curve: Curve) -> Drawing | None:
+    """The last evaluation of a curve's first seed: the workers' shares and staleness, and the accuracy by class."""
+    run = curve.cell.runs[0]
+    if isinstance(run, StoredRun):  # it has only means
+        return None
+    shown = [("share of the updates (%)", "worker", 100 * run.recorded[SHARE][-1], 100 / curve.workers)]
+    caption = f"After {run.rows['epoch'][-1]:.3g} epochs. Dashed lines: an equal share"
+    if STALENESS in run.recorded:
+        shown.append(("mean staleness", "worker", run.recorded[STALENESS][-1], run.recorded_means()[STALENESS][-1]))
+        caption += "; the mean staleness of all updates"
+    if np.isfinite(run.accuracy_percent("worst_class")[-1]):
+        by_class, overall = 100 * run.accuracy_by_class[-1], run.accuracy_percent("average")[-1]
+        shown.append(("averaged model's accuracy (%)", "class", by_class, overall))
+        caption += "; the accuracy on all classes"
+
+    figure, panels, _ = figure_style.panels(len(shown), height=1.7, gap=0.5, sharex=False)
+    for panel, (title, across, values, level) in zip(panels, shown):
+        _draw_by_number(panel, values, curve.look["color"])
+        panel.axhline(level, color=figure_style.INK, linewidth=0.9, linestyle="--")
+        panel.set_title(title, fontsize=9, fontweight="normal")
+        panel.set(xlabel=across, ylim=(0, 100 if across == "class" else None))
+    if any(np.isnan(values).any() for _, _, values, _ in shown):
+        caption += ". A cross on the axis marks a worker without updates, or a class without test samples"
+    title = f"Participation in {curve.name} at {curve.skew}, {curve.workers} workers, seed {run.config['seed']}"
+    return Drawing(figure, title, caption + ".")
+
+
+def _draw_by_number(panel: plt.Axes, values: np.ndarray, colour: str) -> None:
+    """Draws a value for each worker or class. A cross tells NaN from 0."""
+    numbers = np.arange(len(values))
+    is_known = ~np.isnan(values)
+    if len(values) <= MOST_BARS:
+        panel.bar(numbers[is_known], values[is_known], color=colour)
+    else:
+        panel.plot(numbers, values, ".", color=colour, markersize=2.5, clip_on=False)
+    if not is_known.all():
+        panel.plot(numbers[~is_known], 0 * numbers[~is_known], "x", color=QUIET, markersize=4, clip_on=False)
+    panel.xaxis.set_major_locator(ticker.MaxNLocator(11 if len(values) <= 10 else 5, integer=True, steps=[1, 2, 5, 10]))
+    panel.grid(axis="x", visible=False)
 
 
 # In the order of the report. A function's name is that of its files.

@@ -10,11 +10,13 @@ import numpy as np
 if TYPE_CHECKING:
     from skewbench.analysis.runs.results_file import Run
 
-TOP_K = {"accuracy": 1, "worst": 1, "average": 1, "after_gossip": 1, "top5": 5}  # the metrics that are accuracies
+# The metrics that are accuracies.
+TOP_K = {"accuracy": 1, "worst": 1, "average": 1, "worst_class": 1, "after_gossip": 1, "top5": 5}
 LABELS = {
     "accuracy": "accuracy in %",  # of the mean worker
     "worst": "worst worker's accuracy in %",
     "average": "averaged model's accuracy in %",
+    "worst_class": "averaged model's accuracy in % on its worst class",
     "top5": "top-5 accuracy in %",
     "after_gossip": "accuracy in % after the closing rounds of averaging",
     "payload": "bytes per worker",
@@ -34,7 +36,7 @@ def curve(run: Run, metric: str) -> np.ndarray:
     """Returns a metric at each evaluation. A name that is not in LABELS is one that the algorithm records."""
     if metric == "accuracy":
         return run.accuracy_percent("mean")
-    if metric in ("worst", "average", "top5"):
+    if metric in ("worst", "average", "worst_class", "top5"):
         return run.accuracy_percent(metric)
     if metric == "after_gossip":
         return 100 * run.recorded["accuracy_after_gossip"].mean(axis=1)
@@ -46,7 +48,7 @@ def curve(run: Run, metric: str) -> np.ndarray:
         return run.seconds("virtual")
     if metric == "steps":
         return run.rows["step"]
-    return run.recorded[metric].mean(axis=1)
+    return run.recorded_means()[metric]
 
 
 def chance_level(run: Run, metric: str) -> float:

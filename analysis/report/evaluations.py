@@ -14,6 +14,7 @@ def rows_of(case: Outcome) -> list[dict]:
     run = case.run
     columns = {name: values if values.ndim == 1 else values.mean(axis=1) for name, values in run.rows.items()}
     columns["accuracy_worst"] = run.accuracy_percent("worst") / 100
+    columns["accuracy_worst_class"] = run.accuracy_percent("worst_class") / 100
     columns["seconds_training"] = run.seconds()
     for name, means in sorted(run.recorded_means().items()):
         short_name = name.removeprefix(results_file.METRIC_PREFIX)

@@ -17,6 +17,7 @@ METRICS = {
     "mean": "mean worker",
     "worst": "worst worker",
     "average": "averaged model",
+    "worst_class": "averaged model's worst class",
     "top5": "mean worker's top 5",
     "own": "mean worker on its own test samples",
 }

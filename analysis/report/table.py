@@ -125,8 +125,8 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
     """
     if grid.has_accuracy:
         metrics = ["mean", "worst", "average"]
-        if grid.metric == "top5":
-            metrics.append("top5")
+        if grid.metric in ("top5", "worst_class"):
+            metrics.append(grid.metric)
         columns = {METRICS[metric]: functools.partial(Cell.accuracy_text, metric=metric) for metric in metrics}
         blocks = {"accuracy": _block(grid, "Accuracy in %", columns), "cost": _cost_block(sweep, grid, target)}
         blocks["accuracy"].notes += _notes(sweep, grid)

@@ -51,6 +51,7 @@ GROUPS = ("config", "environment", "topology", "model")
 HISTOGRAM = "partition/class_histogram"
 BY_CLASS = "accuracy_by_class"  # [E, classes]. Older files lack it, so it is not among the COLUMNS, which digests cover
 CLOCK = "virtual_seconds"  # in the group `recorded`
+SHARE, STALENESS = "share_of_updates", "staleness"  # in that group, if workers are sampled, absent or asynchronous
 METRIC_PREFIX, OF_AVERAGE = "metric_", "_of_average"  # around the name of a task's own metric in that group
 OWN_PREFIX, OWN_SAMPLES = "own_", "own_samples"  # the scores of --eval-own in that group, and what they are based on
 # The target above the lowest loss. It is 1e-6 in RelaySum's figure 2, whose functions lack the factor 1/2 of ours.
@@ -160,7 +161,14 @@ class Run:
         return 100 * self.rows["accuracy_top5" if metric == "top5" else "accuracy"]
 
     def accuracy_percent(self, metric: str = "mean") -> np.ndarray:
-        """[E] in %: of the "mean" or "worst" worker, the "average" model, or mean "top5" or "own". NaN propagates."""
+        """[E] in %: of the "mean" or "worst" worker, the "average" model, or mean "top5" or "own". NaN propagates.
+
+        "worst_class" is the averaged model's, among the classes that have test samples.
+        """
+        if metric == "worst_class":
+            if self.accuracy_by_class is None:
+                return np.full(self.evaluations, np.nan)
+            return 100 * np.fmin.reduce(self.accuracy_by_class, axis=1, initial=np.nan)
         if metric == "average":
             return 100 * self.rows["accuracy_of_average"]
         if metric == "worst":
@@ -196,8 +204,16 @@ class Run:
         return self.recorded[OWN_PREFIX + name][:, self.recorded[OWN_SAMPLES].any(axis=0)]
 
     def recorded_means(self) -> dict[str, np.ndarray]:
-        """Each of `recorded` as [E], the mean over the workers. Workers that were not scored are left out."""
+        """Each of `recorded` as [E], the mean over the workers. Workers that were not scored are left out.
+
+        The staleness is the mean over the updates instead.
+        """
         means = {name: values.mean(axis=1) for name, values in self.recorded.items()}
+        if SHARE in self.recorded and STALENESS in self.recorded:
+            weights = np.where(self.recorded[SHARE] > 0, self.recorded[SHARE], 0)
+            staleness = np.where(weights > 0, self.recorded[STALENESS], 0)
+            with np.errstate(invalid="ignore"):  # NaN before the first update
+                means[STALENESS] = (weights * staleness).sum(axis=1) / weights.sum(axis=1)
         for name in self.metric_names:
             means[METRIC_PREFIX + name] = self.metric_of_workers(name).mean(axis=1)
             means[METRIC_PREFIX + name + OF_AVERAGE] = self.metric_of_average(name)

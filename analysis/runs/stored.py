@@ -52,6 +52,7 @@ COLUMNS = [
     *(*CURVES, "recorded", "lowest_loss", "evaluated_workers", "class_histogram", "options"),
 ]
 STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
+WORST_CLASS = "accuracy_worst_class"  # another; older rows lack it
 MAIN_OPTIONS = {"dataset", "model", "norm", "algorithm", "epochs", "workers"}
 
 
@@ -73,6 +74,7 @@ class StoredRun(Run):
         for entry in row["recorded"].split(";"):
             name, text = entry.split("=")
             recorded[name] = _numbers(text, count)[:, None]
+        self.worst_class = recorded.pop(WORST_CLASS, np.full((count, 1), np.nan))[:, 0]
         environment = ENVIRONMENT | {"warning": "warning"}
         super().__init__(
             path=path,
@@ -108,6 +110,8 @@ class StoredRun(Run):
     def accuracy_percent(self, metric: str = "mean") -> np.ndarray:
         if metric == "mean":
             return 100 * self.rows["accuracy"][:, 0]
+        if metric == "worst_class":
+            return 100 * self.worst_class
         return super().accuracy_percent(metric)
 
     def payload_up_and_down(self) -> np.ndarray | None:
@@ -209,13 +213,15 @@ def differences(stored_run: StoredRun, run: Run) -> list[str]:
     """
     rows = [stored_run.row, row_of(run)]
     if stored_run.has_old_clock != run.has_old_clock:
-        rows = [_without_clock(row) for row in rows]
+        rows = [_without(row, results_file.CLOCK) | {"digest": ""} for row in rows]
+    if not all(f"{WORST_CLASS}=" in row["recorded"] for row in rows):
+        rows = [_without(row, WORST_CLASS) for row in rows]
     return [column for column in ("verdict", "digest", *CURVES, "recorded") if rows[0][column] != rows[1][column]]
 
 
-def _without_clock(row: dict[str, str]) -> dict[str, str]:
-    others = [entry for entry in row["recorded"].split(";") if not entry.startswith(f"{results_file.CLOCK}=")]
-    return row | {"digest": "", "recorded": ";".join(others)}
+def _without(row: dict[str, str], recorded: str) -> dict[str, str]:
+    others = [entry for entry in row["recorded"].split(";") if not entry.startswith(f"{recorded}=")]
+    return row | {"recorded": ";".join(others)}
 
 
 def merge(own: list[Outcome], stored: dict[str, Outcome]) -> list[Outcome]:
@@ -327,6 +333,9 @@ def _recorded(run: Run) -> dict[str, np.ndarray]:
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:
         recorded.update(zip(STAR, up_and_down.T))
+    worst_class = run.accuracy_percent("worst_class") / 100
+    if np.isfinite(worst_class).any():
+        recorded[WORST_CLASS] = worst_class
     return recorded
 
 

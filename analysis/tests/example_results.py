@@ -78,6 +78,7 @@ def write_example(
     recorded=None,
     old_clock=False,
     mean_route=None,
+    by_class=None,
 ):
     """Writes one file into `folder` and returns its path.
 
@@ -85,6 +86,7 @@ def write_example(
     An epoch has 10 steps and takes i + 1 virtual seconds on worker i. The last two rows use the full test set.
     Each worker sends `payload_per_step` bytes per step, unless `payload` gives cumulative bytes, [rows, workers].
     `recorded` is {name: (description, values [rows, workers])}. `state` is complete, running or interrupted.
+    `by_class` is the accuracy [rows, 10]; without it, the file is like an older one.
     `options` may include ranks, nodes and mpi as well as driver options.
     """
     config = {**DEFAULTS, **(options or {})}
@@ -126,6 +128,8 @@ def write_example(
     rows["seconds_evaluation"][:, 1:] /= 2  # rank 0 evaluates longest
     recorded = {"virtual_seconds": ("virtual time (s)", np.outer(epoch, 1.0 + np.arange(workers))), **(recorded or {})}
     rows |= {f"recorded/{name}": np.asarray(values, dtype=np.float64) for name, (_, values) in recorded.items()}
+    if by_class is not None:
+        rows["accuracy_by_class"] = np.asarray(by_class, dtype=np.float64)
     if histogram is None:
         histogram = np.full((workers, 10), 60000 // (10 * workers), dtype=np.int64)
 

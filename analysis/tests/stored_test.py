@@ -47,6 +47,16 @@ def test_the_first_run_of_a_case_counts_and_keeps_its_numbers(make_run):
         assert metrics.value_of(outcome.run, metric) == pytest.approx(metrics.value_of(run, metric)), metric
 
 
+def test_the_worst_class_is_stored_and_changes_no_digest(make_run):
+    older = make_run()
+    run = make_run(by_class=[[0] * 9 + [1], [np.nan, 0.25] + [0.5] * 8])
+    before, now = (stored.StoredRun(stored.row_of(each), stored.FOLDER) for each in (older, run))
+    assert metrics.value_of(run, "worst_class") == metrics.value_of(now, "worst_class") == 25
+    assert np.isnan(metrics.value_of(before, "worst_class")) and now.recorded.keys() == before.recorded.keys()
+    assert stored.differences(before, run) == stored.differences(now, run) == []
+    assert stored.differences(now, make_run(by_class=np.zeros((2, 10)))) == ["recorded"]
+
+
 def test_a_star_keeps_both_directions(make_run):
     run = make_run()
     run.topology["name"] = "star"

@@ -102,7 +102,7 @@ def test_tuned_learning_rates_do_not_split_rows(runs):
 def test_nan_accuracy_is_shown_and_never_a_number(runs):
     runs.write([[0.1, 0.1], [0.9, NAN]])
     cell = runs.cell()
-    assert [cell.accuracy_text(metric) for metric in result_table.METRICS] == ["nan"] * 5
+    assert [cell.accuracy_text(metric) for metric in result_table.METRICS] == ["nan"] * 6
     assert (cell.cost_text(5, "measured"), cell.cost_text(50, "measured")) == ("0 s", "not reached")
 
 

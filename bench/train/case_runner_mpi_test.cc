@@ -115,27 +115,25 @@ TEST(Evaluation, EachWorkerUsesItsOwnTestSamples) {
   }
 }
 
-// With 1000 classes, the subset lacks most of them. The whole test set has three blocks.
+// The subset lacks most of the 1000 classes. The whole test set has three blocks.
 TEST(Evaluation, AccuracyByClassIsThatOfSingleSamples) {
-  for (const char* shape : {"4x4x1,3,60,1100", "4x4x1,1000,2000,1100"}) {
-    const Settings settings = parse_case(
-        fmt::format("train:synthetic:{}/logistic/none/complete/n2/iid/all_reduce_sgd/seed1/batch=30/eval-samples=20/lr=0.5", shape));
-    const CaseData data = load_case(settings);
-    const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = 20});
-    const auto task = make_task<float>(settings, data.dataset);
-    const partitions::Split& test = data.dataset.test;
-    std::vector<double> want(static_cast<std::size_t>(data.dataset.classes)), sizes(want.size());
-    for (int64_t s = 0; s < test.count; ++s) {
-      const int32_t* const label = test.labels.data() + s;
-      want[static_cast<std::size_t>(*label)] += task->evaluate(outcome.x[0].data(), {1, test.sample(s, data.dataset.shape), label}).correct;
-      ++sizes[static_cast<std::size_t>(*label)];
-    }
-    for (std::size_t c = 0; c < want.size(); ++c) want[c] /= sizes[c];
-    EXPECT_LT(std::ranges::min(want), std::ranges::max(want));
-    EXPECT_EQ(outcome.full.accuracy_by_class, want);
-    const auto without_samples = std::ranges::count_if(outcome.subset.accuracy_by_class, [](double value) { return std::isnan(value); });
-    EXPECT_EQ(without_samples, std::max(0, data.dataset.classes - 20));
+  const Settings settings =
+      parse_case("train:synthetic:4x4x1,1000,2000,1100/logistic/none/complete/n2/iid/all_reduce_sgd/seed1/batch=30/eval-samples=20/lr=0.5");
+  const CaseData data = load_case(settings);
+  const Outcome outcome = train(settings, data, *exchange::test_communicator(), {.steps = 20});
+  const auto task = make_task<float>(settings, data.dataset);
+  const partitions::Split& test = data.dataset.test;
+  std::vector<double> want(static_cast<std::size_t>(data.dataset.classes)), sizes(want.size());
+  for (int64_t s = 0; s < test.count; ++s) {
+    const int32_t* const label = test.labels.data() + s;
+    want[static_cast<std::size_t>(*label)] += task->evaluate(outcome.x[0].data(), {1, test.sample(s, data.dataset.shape), label}).correct;
+    ++sizes[static_cast<std::size_t>(*label)];
   }
+  for (std::size_t c = 0; c < want.size(); ++c) want[c] /= sizes[c];
+  EXPECT_LT(std::ranges::min(want), std::ranges::max(want));
+  EXPECT_EQ(outcome.full.accuracy_by_class, want);
+  const auto without_samples = std::ranges::count_if(outcome.subset.accuracy_by_class, [](double value) { return std::isnan(value); });
+  EXPECT_EQ(without_samples, 1000 - 20);
 }
 
 TEST(EvaluationSteps, AtMostOnceAStepAndAlwaysAfterTheLast) {

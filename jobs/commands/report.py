@@ -32,8 +32,8 @@ from skewbench.analysis.runs.results_file import METRIC_PREFIX
     "--metric",
     metavar="NAME",
     default="mean",
-    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model), top5 or own "
-    "(after --eval-own). A name from a task's metrics= prints only its table. [mean]",
+    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model), worst_class (its "
+    "worst class), top5 or own (after --eval-own). A name from a task's metrics= prints only its table. [mean]",
 )
 @click.option(
     "--clock",

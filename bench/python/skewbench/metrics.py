@@ -12,7 +12,7 @@ from torch import Tensor
 from skewbench import Error, model_outputs
 
 PADDING = -100  # the target that PyTorch's losses ignore
-RESERVED = ("mean", "worst", "average", "top5")  # by `skewbench report --metric`
+RESERVED = ("mean", "worst", "average", "worst_class", "top5")  # by `skewbench report --metric`
 _ADVICE = "so give metrics= objects with reset(), update(output, target) and compute(), which see one batch at a time"
 
 

@@ -16,12 +16,14 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import numpy
 import pandas
 
 from skewbench import Error
 from skewbench.analysis.report import evaluations
 from skewbench.analysis.runs import results_file, sweep_cases, user_code
 from skewbench.analysis.runs.outcome import Outcome
+from skewbench.analysis.runs.stored import StoredRun
 from skewbench.analysis.sweeps import case_state
 from skewbench.jobs.run import grid, runner
 from skewbench.jobs.run.grid import Request
@@ -184,12 +186,15 @@ class _Listener:
             self._callback(row)
 
 
-def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataFrame:
+def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None = None) -> pandas.DataFrame:
     """Reads result files. A file that cannot be read causes a warning.
 
     Args:
         paths: a file, a folder, a pattern such as "runs/**/*.h5", or a list of these. A folder includes its
             unfinished runs.
+        by: "class" or "worker" gives a row for each of them instead, with file, case, state, epoch and step. A class
+            has the averaged model's `accuracy`, NaN without test samples. A worker has all that was recorded of it,
+            such as `share_of_updates` and `staleness`. Stored runs have neither.
 
     Returns:
         One row per run and evaluation. analysis/metrics.md defines all columns; here they have underscores.
@@ -197,6 +202,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         epoch, step, samples: the progress.
         accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
         accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
+        accuracy_worst_class: that of the averaged model on its worst class.
         NAME, NAME_of_average: each of the task's metrics=, for the mean worker and the averaged model.
         payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
         virtual_seconds, mean_route_taken: the slowest worker's virtual clock, and the way of exact means on it.
@@ -205,8 +211,10 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         sources: only if runs have read different versions of such a file. It tells them apart.
 
     Raises:
-        Error: if a path matches nothing, or if no file can be read.
+        Error: if a path matches nothing, if no file can be read, or if no run has values `by` class or worker.
     """
+    if by not in (None, "class", "worker"):
+        raise Error(f"by= must be 'class' or 'worker', but is {by!r}")
     if isinstance(paths, (str, os.PathLike)):
         paths = [paths]
     files = [file for path in paths for file in _expand(path)]
@@ -220,7 +228,30 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike]) -> pandas.DataF
         results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
     for note in results.notes:
         warnings.warn(note, stacklevel=2)
-    return _frame(results.cases)
+    return _frame(results.cases) if by is None else _frame_by(results.cases, by)
+
+
+def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
+    """Returns a row for each run, evaluation and "class" or "worker". Runs without such values cause a warning."""
+    frames = []
+    for outcome in outcomes:
+        run = outcome.run
+        columns = run.recorded if by == "worker" else {"accuracy": run.accuracy_by_class}
+        first = next(iter(columns.values()), None)
+        if first is None or first.size == 0 or isinstance(run, StoredRun):
+            continue
+        evaluation, number = numpy.indices(first.shape).reshape(2, -1)
+        progress = {name: run.rows[name][evaluation] for name in ("epoch", "step")}
+        values = {name: table.ravel() for name, table in columns.items()}
+        if run.has_old_clock:
+            values.pop(results_file.CLOCK, None)
+        identity = {"file": str(run.path), "case": outcome.case, "state": outcome.state}
+        frames.append(pandas.DataFrame({**progress, by: number, **values, **identity}))
+    if not frames:
+        raise Error(f"none of these {len(outcomes)} runs has values by {by}")
+    if len(frames) < len(outcomes):
+        warnings.warn(f"{len(outcomes) - len(frames)} of {len(outcomes)} runs have no values by {by}", stacklevel=3)
+    return pandas.concat(frames, ignore_index=True)
 
 
 def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:

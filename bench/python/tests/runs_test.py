@@ -163,6 +163,11 @@ def test_runs_share_a_folder_and_are_read_back(folder):
     with pytest.raises(skewbench.Error, match="not be overwritten"):
         skewbench.train(out=rows.file[0], **QUADRATICS)
     assert skewbench.read(rows.file[0]).equals(rows)
+    by_worker = skewbench.read(rows.file[0], by="worker")
+    assert by_worker.groupby("step").virtual_seconds.max().tolist() == rows.virtual_seconds.tolist()
+    assert by_worker.worker.tolist() == [*range(rows.workers[0])] * len(rows)
+    with pytest.raises(skewbench.Error, match="has values by class"):
+        skewbench.read(rows.file[0], by="class")
 
     write_file(folder / "torn.h5", "torn")
     with pytest.warns(UserWarning, match="torn.h5"):
@@ -250,3 +255,6 @@ def task(data):
         with pytest.warns(UserWarning, match="every evaluated worker ended at chance level"):
             rows = skewbench.train(file, workers=1, batch=8, lr=0.5, out=tmp_path / "runs", progress=False)
         assert rows["accuracy"].iloc[-1] == 0.875
+    assert rows["accuracy_worst_class"].iloc[-1] == 0
+    by_class = skewbench.read(rows.file[0], by="class")
+    assert by_class[["class", "accuracy"]].tail(2).values.tolist() == [[0, 1], [1, 0]]

@@ -300,6 +300,8 @@ def test_class_shares_are_those_of_the_counted_targets():
     evaluate(runner, x, 7)
     sizes = PADDED[PADDED >= 0].bincount().tolist()
     assert runner.class_shares == sorted({size / sum(sizes) for size in sizes})
+    is_hit = TABLE[TOKENS].argmax(2) == PADDED
+    assert sorted(runner.class_counts) == [(c, size, is_hit[PADDED == c].sum()) for c, size in enumerate(sizes)]
 
 
 @pytest.mark.parametrize("margin", [0, 0.5])
