@@ -242,6 +242,15 @@ def test_no_process_outlives_the_caller(folder, number):
     assert processes_in(folder) == []
 
 
+def test_labels_that_are_not_the_targets_give_no_accuracy_by_class(tmp_path):
+    samples = [(torch.zeros(1), int(i % 8 == 0)) for i in range(16)]
+    sites = {"labels": [0, 1] * 8, "test_labels": [0, 1] * 8}
+    task = skewbench.TorchTask(torch.nn.Linear(1, 2), torch.nn.functional.cross_entropy, samples, samples, **sites)
+    with pytest.warns(UserWarning, match="chance level"):
+        rows = skewbench.train(task, workers=1, batch=8, epochs=1, out=tmp_path, progress=False)
+    assert rows["accuracy"].notna().all() and skewbench.read(tmp_path, by="class")["accuracy"].isna().all()
+
+
 def test_a_collapse_on_unequal_classes_is_a_warning_also_for_stored_rows(tmp_path):
     source = """
 import skewbench, torch
