@@ -96,8 +96,10 @@ class Costs:
 
 
 def _samples_in(case: dict, option: str, epoch: float) -> float:
-    """Returns the training samples in a span that an option gives in epochs, or as 118steps."""
+    """Returns the training samples in a span that an option gives in epochs, as 118steps or as 30s."""
     span = str(case.get(option, 1))
     if span.endswith("steps"):
         return float(span.removesuffix("steps")) * int(case["workers"]) * int(case["batch"])
+    if span.endswith("s"):  # how often a run evaluates by virtual time is not known, so only its end counts
+        return math.inf
     return float(span) * epoch

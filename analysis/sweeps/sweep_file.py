@@ -36,7 +36,7 @@ KEYS = {
 RESERVED = {"out", "case", "list", "show-case", "show-config", "show-configs", "help"}
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
-DATA_FILES = ("dataset", "topology", "skew", "init", "network")  # the options that take file:PATH
+DATA_FILES = ("dataset", "topology", "skew", "init", "network", "absence")  # the options that take file:PATH
 EXAMPLES = "bench/python/examples/"
 
 

@@ -99,10 +99,11 @@ class TypedCaseRunner : public CaseRunner {
       if (settings_.eval_gossip > 0)
         ctx_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
-      REQUIRE(ctx_.epoch_after(1) <= 1, "{} workers with batches of {} need {} samples per step, but the training set has {}",
-              settings_.workers, settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
+      REQUIRE(settings_.has_partial_rounds || samples_.full_steps_in(1) >= 1,
+              "{} workers with batches of {} need {} samples per step, but the training set has {}", settings_.workers,
+              settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
       steps_ = trainer_.planned_steps();
-      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, ctx_.steps_in(1));
+      REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, samples_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
     if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state());
@@ -115,7 +116,7 @@ class TypedCaseRunner : public CaseRunner {
 
   void start() {
     progress_.emplace(stdout, communicator_.rank() == 0, steps_,
-                      settings_.epochs.is_steps ? ctx_.epoch_after(steps_) : settings_.epochs.count);
+                      settings_.epochs.is_steps ? samples_.epoch_after(steps_) : settings_.epochs.count);
     progress_->headline(settings_.case_string);
     progress_->headline(summary());
     if (settings_.preflight) progress_->headline("preflight: " + preflight_);
@@ -125,7 +126,7 @@ class TypedCaseRunner : public CaseRunner {
     if (data_.python)
       for (const std::string& note : data_.python->notes()) progress_->headline("NOTE: " + note);
     if (const std::string note = algorithm().note(); !note.empty()) progress_->headline("NOTE: " + note);
-    evaluations_ = evaluation_steps(trainer_.steps_in(settings_.eval_every), steps_);
+    evaluations_ = trainer_.evaluation_steps();
     for (const std::string& warning : checkpoints_.warnings()) progress_->headline("WARNING: " + warning);
     if (past_.costs.step > 0) progress_->headline(fmt::format("resuming after step {} (so far: {})", past_.costs.step, past_.history));
     start_ = MPI_Wtime();
@@ -140,7 +141,8 @@ class TypedCaseRunner : public CaseRunner {
 
   bool begin_step() override {
     if (verdict_.empty() && step_ >= steps_) passed();
-    if (verdict_.empty()) trainer_.begin_step(ctx_.epoch_after(step_));
+    if (verdict_.empty()) trainer_.begin_step(samples_.epoch_after(step_));
+    intervals_before_ = elapsed_intervals();
     return verdict_.empty();
   }
 
@@ -149,7 +151,7 @@ class TypedCaseRunner : public CaseRunner {
     if (settings_.trajectory) append_trajectory();
     progress_->step(step_, MPI_Wtime() - start_);
     const auto next = std::ranges::lower_bound(evaluations_, step_);
-    const bool is_due = step_ == *next;
+    const bool is_due = step_ == *next || elapsed_intervals() > intervals_before_;
     if (is_due || step_ % kStepsBetweenChecks == 1) {
       if (const std::string reason = first_divergence(); !reason.empty()) {
         record(step_, /*full=*/false);
@@ -157,7 +159,7 @@ class TypedCaseRunner : public CaseRunner {
       }
     }
     if (is_due) {
-      const bool full = evaluations_.end() - next <= settings_.eval_full;
+      const bool full = step_ == *next && evaluations_.end() - next <= settings_.eval_full;
       // No training loss has seen the latest update, so the evaluation checks for divergence too.
       if (const std::string reason = record(step_, full); !reason.empty()) return diverged(reason);
       if (has_reached_target(step_)) steps_ = step_;
@@ -166,13 +168,18 @@ class TypedCaseRunner : public CaseRunner {
   }
 
  private:
+  /// Collective. Returns how often the virtual time has passed the seconds of --eval-every, or 0 if it has another unit.
+  double elapsed_intervals() {
+    return settings_.eval_seconds ? std::floor(ctx_.clock().latest(communicator_) / *settings_.eval_seconds) : 0;
+  }
+
   void passed() {
     if (const std::string fallbacks = trainer_.queue() ? describe_fallbacks(*trainer_.queue()) : ""; !fallbacks.empty())
       progress_->headline(fallbacks);
-    std::string warning = warning_between_averages();
-    if (warning.empty()) warning = trainer_.algorithm().closing_warning();
-    if (const std::string collapse = evaluator_->describe_collapse(); !collapse.empty())
-      warning += warning.empty() ? collapse : "; " + collapse;
+    std::vector<std::string> warnings = trainer_.closing_warnings(steps_);
+    warnings.push_back(evaluator_->describe_collapse());
+    std::erase(warnings, "");
+    const std::string warning = fmt::format("{}", fmt::join(warnings, "; "));
     if (!warning.empty()) progress_->headline("WARNING: " + warning);
     if (file_) progress_->participation(file_->description(), past_.rows.back());
     if (settings_.save_model != "none") agreed([&] { save_models(settings_, data_, ctx_, *evaluator_, file_.get()); });
@@ -183,15 +190,6 @@ class TypedCaseRunner : public CaseRunner {
   bool has_reached_target(int64_t step) const {
     const EvaluationRow& row = past_.rows.back();
     return settings_.stop_at && row.step == step && row.loss_of_average - ctx_.task().lowest_loss() <= *settings_.stop_at;
-  }
-
-  /// Empty unless the run has ended between two periodic averages.
-  std::string warning_between_averages() const {
-    const int64_t since = trainer_.algorithm().steps_since_average();
-    if (since == 0 || settings_.workers == 1) return "";
-    return fmt::format(
-        "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps_,
-        since == steps_ ? "before its first average" : fmt::format("between two averages (the last at step {})", steps_ - since));
   }
 
   void diverged(const std::string& reason) {
@@ -312,7 +310,7 @@ class TypedCaseRunner : public CaseRunner {
     }
     EvaluationRow row;
     row.step = step;
-    row.epoch = ctx_.epoch_after(step);
+    row.epoch = samples_.epoch_after(step);
     row.full = full;
     row.train_loss = mean_training_loss(step);
     int64_t samples = ctx_.feed().samples_drawn();
@@ -349,7 +347,8 @@ class TypedCaseRunner : public CaseRunner {
   double mean_training_loss(int64_t step) {
     double sum = 0;
     for (const double loss : ctx_.take_losses()) sum += loss;
-    auto count = static_cast<double>(step - (past_.rows.empty() ? 0 : past_.rows.back().step)) * settings_.workers;
+    const int64_t samples = samples_.after(step) - samples_.after(past_.rows.empty() ? 0 : past_.rows.back().step);
+    double count = static_cast<double>(samples) / static_cast<double>(settings_.hyper.batch);
     for (const double batches : ctx_.take_uncounted_batches()) count -= batches;
     return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
   }
@@ -378,6 +377,7 @@ class TypedCaseRunner : public CaseRunner {
 
   /// Appends the trainable parameters of all workers as float64, without the gaps of the flat vector.
   void append_trajectory() {
+    if (samples_.is_uneven()) ctx_.complete_models();
     std::vector<double> local;
     std::vector<T> x(static_cast<std::size_t>(ctx_.task().layout().size()));
     for (int i = placement_.first(); i < placement_.last(); ++i) {
@@ -437,6 +437,7 @@ class TypedCaseRunner : public CaseRunner {
   const Platform platform_ = find_platform();
   const std::string warning_ = joined_warnings(settings_, data_.dataset, platform_);
   Context<T>& ctx_ = trainer_.context();
+  const SampleCount& samples_ = ctx_.samples();
   exchange::Exchange& exchange_ = ctx_.exchange();
   const exchange::Placement& placement_ = exchange_.placement();
   std::unique_ptr<Evaluator<T>> evaluator_;
@@ -451,7 +452,7 @@ class TypedCaseRunner : public CaseRunner {
   std::vector<int64_t> evaluations_;  // the steps that are followed by an evaluation
   int64_t step_ = 0, steps_ = 0;      // done, and in total
   std::string verdict_;
-  double start_ = 0;
+  double start_ = 0, intervals_before_ = 0;
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // The interface between an algorithm and the driver. Context provides the workers, their vectors and samples, the task and the exchange.
-// LocalStep (gradient and optimiser) and GossipAverage, at the end of this file, are the two halves of a typical step.
+// LocalStep and GossipAverage, in step_halves.h, are the two halves of a typical step.
 // Vectors may be in device memory, so algorithms use these methods and the schemes instead of accessing elements. On a device the calls are
 // asynchronous, and block only when they return a value.
 #pragma once
@@ -15,13 +15,14 @@
 #include <utility>
 #include <vector>
 
+#include "bench/train/absence.h"
 #include "bench/train/data_feed.h"
+#include "bench/train/sample_count.h"
 #include "bench/train/tasks/task.h"
 #include "comm/codec/codecs.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/exchange.h"
 #include "comm/exchange/phase_timer.h"
-#include "comm/gossip/gossip.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/parameters.h"
 #include "kernels/device/state.h"
@@ -45,6 +46,7 @@ struct Hyperparameters {
   bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
   bool reduces_by_library = false;  ///< --all-reduce library
   uint64_t seed = 1;
+  Absence absence{};
   codec::Choice codec{};   ///< for algorithms that support compression
   Parameters algorithm{};  ///< from --algorithm NAME:...
 };
@@ -76,6 +78,7 @@ class Context {
   StateTable& state_;
   DataFeed& feed_;
   const Layout& layout_;
+  SampleCount samples_{feed_.dataset().train.count, hyper_.batch* workers()};
 
  public:
   /// Sets every local worker's model to the task's initial vector. The references must outlive the context. The task, the state and the
@@ -128,12 +131,10 @@ class Context {
   Memory memory() const { return state_.memory(); }
   DataFeed& feed() { return feed_; }
 
-  /// Converts steps to epochs: the samples they consume, divided by the size of the training set.
-  double epoch_after(int64_t steps) const {
-    return static_cast<double>(steps * hyper_.batch * workers()) / static_cast<double>(feed_.dataset().train.count);
-  }
-  /// Not rounded. The factor makes an exact half round up despite floating-point error, for the last step, evaluations and rounds alike.
-  double steps_in(double epochs) const { return epochs / epoch_after(1) * (1 + 1e-14); }
+  SampleCount& samples() { return samples_; }
+  bool is_absent(int worker) const { return hyper_.absence.is_absent(worker, step_); }  ///< in this step; of any worker
+  /// Returns the batches that a local worker has trained on. Ask before it draws in this step.
+  int64_t updates_so_far(int worker) const { return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_; }
 
   int64_t step() const { return step_; }
   double epoch() const { return epoch_; }                                    ///< epochs completed before this step
@@ -215,6 +216,13 @@ class Context {
     return options;
   }
 
+  /// The same with Adam's correction for the worker's own number of updates. Ask before it draws.
+  sgd::Options optimizer_of(int worker) const {
+    sgd::Options options = optimizer();
+    if (samples_.is_uneven()) options.correct_moments(updates_so_far(worker));
+    return options;
+  }
+
   /// An optimiser moment: a flat vector, or null. It is read-only unless `is_stored`.
   struct Moment {
     T* values = nullptr;
@@ -269,11 +277,32 @@ class Context {
   };
   /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
   /// given order. out may be one of the x_k.
-  void combine_parameters(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, layout_.statistics_begin()); }
+  void combine_parameters(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.statistics_begin()); }
   /// The same over all that a message carries: the parameters and, with --running-stats mixed, the running statistics.
-  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, exchanged()); }
+  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, exchanged()); }
   /// The same over the whole vector, whatever --running-stats says.
-  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) { combine_prefix(terms, out, layout_.size()); }
+  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.size()); }
+  /// The same over only the running statistics that a message carries, if any.
+  void combine_mixed_statistics(std::initializer_list<Term> terms, T* out) {
+    combine_range(terms, out, layout_.statistics_begin(), exchanged());
+  }
+  /// The same over the elements from `begin` to `end` - 1 of the flat vectors.
+  void combine_range(std::initializer_list<Term> terms, T* out, int64_t begin, int64_t end) {
+    const auto& tensors = layout_.tensors();
+    const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
+    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
+      const Tensor& tensor = tensors[t];
+      const auto is_alike = [&](const Tensor& other) {
+        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
+      };
+      while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
+      const int64_t first = std::max(begin, tensor.offset), next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
+      if (first >= next) continue;
+      std::vector<mix::Input<T>> inputs;
+      for (const Term& term : terms) inputs.push_back({term.x + first, 1, static_cast<T>(weight_of(term, tensor))});
+      mix::mix<T>(memory(), inputs, next - first, out + first, 1);
+    }
+  }
 
   void copy(const T* from, T* to) { copy(from, to, layout_.size()); }
   void copy(const T* from, T* to, int64_t count) { memory().copy(to, from, count * static_cast<int64_t>(sizeof(T))); }
@@ -346,7 +375,8 @@ class Context {
   void record_loss(const Loss& of) {
     if (of.loss == kNoTargets) uncounted_batches(of.worker) += 1;
     else state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
-    if (!std::isfinite(of.loss) && !diverged_) diverged_ = {of.step, of.worker};
+    const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
+    if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
   }
 
   /// Calls enqueue(loss), charges the batch to the worker and records the loss once it is known.
@@ -383,22 +413,6 @@ class Context {
     pending_losses_.clear();
   }
 
-  void combine_prefix(std::initializer_list<Term> terms, T* out, int64_t end) {
-    const auto& tensors = layout_.tensors();
-    const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
-    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
-      const Tensor& tensor = tensors[t];
-      const auto is_alike = [&](const Tensor& other) {
-        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
-      };
-      while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
-      const int64_t next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
-      std::vector<mix::Input<T>> inputs;
-      for (const Term& term : terms) inputs.push_back({term.x + tensor.offset, 1, static_cast<T>(weight_of(term, tensor))});
-      mix::mix<T>(memory(), inputs, next - tensor.offset, out + tensor.offset, 1);
-    }
-  }
-
   double weight_of(const Term& term, const Tensor& tensor) const {
     const double rate = lr() * tensor.lr_multiplier;
     switch (term.times) {
@@ -422,55 +436,6 @@ class Context {
   double epoch_ = 0;
   std::optional<Divergence> diverged_;
   std::vector<Recorded> recorded_;
-};
-
-/// A worker's local optimiser step, h_i = x_i - lr d_i. Its moments, if any, are never exchanged.
-///   d_i = g_i + beta m_i       --momentum-kind nesterov, m_i <- beta m_i + g_i
-///   d_i = m_i                  --momentum-kind heavy_ball
-///   d_i = Adam's               --optimizer adam; adamw adds the weight decay to d_i instead of g_i
-template <class T>
-class LocalStep {
- public:
-  /// Declares the moments; SGD has none if --momentum is 0.
-  explicit LocalStep(Context<T>& ctx) : ctx_(ctx) {
-    if (ctx.hyper().momentum != 0 || ctx.hyper().is_adam) momentum_ = ctx.vectors("momentum");
-    if (ctx.hyper().is_adam) second_moment_ = ctx.vectors("second_moment");
-  }
-
-  /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated.
-  void take(int worker, T* out, bool keep_momentum = false) {
-    ctx_.train_and_step(worker, ctx_.optimizer(), out, {momentum(worker), !keep_momentum}, {second_moment(worker), !keep_momentum});
-  }
-
-  /// The same with a given gradient. out may be x_i.
-  void update(int worker, const T* gradient, T* out, bool keep_momentum = false) {
-    ctx_.step_of(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
-                 {second_moment(worker), !keep_momentum});
-  }
-
-  /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay, as Times::decay.
-  void update_from(int worker, const T* from, const T* gradient, T* out) {
-    sgd::Options optimizer = ctx_.optimizer();
-    if (!optimizer.decoupled_decay) optimizer.weight_decay = 0;
-    ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
-  }
-
-  T* momentum(int worker) { return momentum_ ? (*momentum_)(worker) : nullptr; }
-  T* second_moment(int worker) { return second_moment_ ? (*second_moment_)(worker) : nullptr; }
-
- private:
-  Context<T>& ctx_;
-  std::optional<Vectors<T>> momentum_, second_moment_;
-};
-
-/// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i), then sets x_i <- sum_j w_ij half_j over i and its
-/// in-neighbours (comm/gossip/gossip.cc). A round can carry several vectors. Local running statistics are copied from the source.
-/// prepare(i) follows the rule of Context::for_each_worker_in_parallel().
-template <class T>
-struct GossipAverage : gossip::Gossip<T> {
-  /// `weights` overrides the topology's mixing weights, with one matrix per graph.
-  explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
-      : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {}
 };
 
 }  // namespace skewbench::train

@@ -8,6 +8,7 @@
 #include <numeric>
 
 #include "bench/train/case_runner.h"
+#include "comm/gossip/gossip.h"
 #include "kernels/base/random.h"
 #include "partitions/partition.h"
 #include "partitions/sampler.h"
@@ -52,6 +53,19 @@ std::vector<int64_t> evaluation_steps(double interval, int64_t steps) {
     if (step >= static_cast<double>(steps)) break;
     at.push_back(static_cast<int64_t>(step));
   }
+  at.push_back(steps);
+  return at;
+}
+
+std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs, int64_t steps) {
+  std::vector<int64_t> at;
+  // An evaluation follows the step whose end is nearest to a multiple of `epochs`, or the first of several such.
+  const auto multiples = [&](int64_t step) {
+    const double until_middle_of_next = (samples.epoch_after(step) + samples.epoch_after(step + 1)) / 2;
+    return std::floor(until_middle_of_next / epochs * (1 - 1e-12));
+  };
+  for (int64_t step = 1; step < steps; ++step)
+    if (multiples(step) > (step > 1 ? multiples(step - 1) : 0)) at.push_back(step);
   at.push_back(steps);
   return at;
 }

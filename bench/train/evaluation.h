@@ -26,6 +26,8 @@ struct EvaluationNumbers {
 /// Returns the steps after which the models are evaluated, in ascending order: every `interval` > 0 steps (may be a fraction), at most once
 /// per step, and after the last step.
 std::vector<int64_t> evaluation_steps(double interval, int64_t steps);
+/// The same every so many `epochs`, if the steps draw unequal numbers of samples.
+std::vector<int64_t> evaluation_steps(const SampleCount& samples, double epochs, int64_t steps);
 
 template <class T>
 class Evaluator {

@@ -36,10 +36,10 @@ std::vector<Stretch> record_stretches(const Settings& settings, Trainer<float>& 
   Context<float>& ctx = trainer.context();
   std::vector<Stretch> stretches;
   int64_t step = 0;
-  for (const int64_t last_step : evaluation_steps(trainer.steps_in(settings.eval_every), trainer.planned_steps())) {
+  for (const int64_t last_step : trainer.evaluation_steps()) {
     Stretch& stretch = stretches.emplace_back(Stretch{last_step});
     ctx.clock().record_into(&stretch.events);
-    for (; step < last_step; ++step) trainer.step(ctx.epoch_after(step));
+    for (; step < last_step; ++step) trainer.step(ctx.samples().epoch_after(step));
     ctx.clock().record_into(nullptr);
     REQUIRE(ctx.exchange().has_fixed_lengths(), "--time-on needs messages of fixed sizes, which {} does not have; train it with --network",
             settings.options.text("algorithm"));
@@ -59,6 +59,12 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   for (const char* option : {"latency", "bandwidth"})
     REQUIRE(settings.options.text(option) == Options().text(option), "the networks of --time-on have their own links, so omit --{} {}",
             option, settings.options.text(option));
+  REQUIRE(!settings.eval_seconds,
+          "--time-on needs the same evaluations on all networks, so give --eval-every in epochs or steps, not as {}",
+          settings.options.text("eval-every"));
+  REQUIRE(!find_algorithm(settings.options.text("algorithm")).entry.is_asynchronous,
+          "--time-on does not apply to {}, whose result depends on the network; train it with --network",
+          settings.options.text("algorithm"));
   std::vector<exchange::Speeds> speeds;
   for (const std::string& name : networks)
     speeds.push_back({settings.speeds.sample_time, topology::make_network(name, settings.workers), settings.speeds.route});

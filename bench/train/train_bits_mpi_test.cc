@@ -24,18 +24,22 @@ void expect_same_bits(const std::string& case_string) {
   EXPECT_EQ(got.subset.evaluated_samples, settings.eval_samples);
   EXPECT_EQ(got.full.evaluated_samples, got.test_samples);
   int64_t wire = 0;
+  const bool all_take_part = !want.recorded.contains("share_of_updates");
   for (std::size_t i = 0; i < want.wire.size(); ++i) {
     EXPECT_EQ(want.wire[i], 0) << "a single rank sends no wire bytes";
-    EXPECT_TRUE((want.payload[i] > 0) == (runs_on != no_edges) || runs_on == complete_graph) << "fedavg's first average may come later";
+    EXPECT_TRUE((want.payload[i] > 0) == (runs_on != no_edges) || runs_on == complete_graph || !all_take_part)
+        << "fedavg's first average may come later";
     wire += got.wire[i];
   }
-  EXPECT_EQ(wire > 0, world.size() > 1 && want.payload[0] > 0);
+  if (all_take_part) {
+    EXPECT_EQ(wire > 0, world.size() > 1 && want.payload[0] > 0);
+  }
 }
 
 /// Tests every registered algorithm, with message loss if supported. Seven workers divide unevenly among 2 to 6 ranks.
 void expect_same_bits_of(const std::string& model, const std::string& options = "", bool with_variations = false) {
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const auto& [algorithm, own] : with_variations ? cases_to_try(entry) : std::vector<Tried>{{entry.name, ""}})
+    for (const auto& [algorithm, own] : with_variations ? cases_to_try(entry) : std::vector<Tried>{{for_three_steps(entry.name), ""}})
       if (!rejects(algorithm, options))
         expect_same_bits(fmt::format("train:{}/{}/n7/label:60/{}/seed2/batch=3/eval-samples=20/lr=0.1/lr-schedule=warmup:1{}{}{}", model,
                                      entry.tested_on, algorithm, options, own,
@@ -50,6 +54,13 @@ TEST(TrainBits, OnStreams) {
   expect_same_bits_of(model, rates);
   expect_same_bits("train:" + model + "/complete/n7/label:60/scadles:batch=arrived,buffer=truncated,sharers=0.4,delta=0.7,form=code/seed2" +
                    "/batch=3/eval-samples=20" + rates);
+}
+TEST(TrainBits, WithAbsentOrSlowWorkers) {
+  for (const char* algorithm :
+       {"ring/n7/iid/d_psgd/seed2/absence=random:9:1", "double_binary_trees/n7/iid/qg_dsgdm_n/seed2/absence=random:9:1",
+        "complete/n7/iid/scaffold:every=1/seed2/absence=random:3:2", "ring/n7/iid/ad_psgd/seed2/sample-time=uniform:1:2",
+        "star/n7/iid/fedbuff:every=1,buffer=3/seed2/network=edge"})
+    expect_same_bits(std::string("train:synthetic:6x6x1,3,84,40/logistic/none/") + algorithm + "/batch=3/eval-samples=20");
 }
 TEST(TrainBits, AResidualNetwork) {
   expect_same_bits(

@@ -17,7 +17,9 @@ namespace {
 /// Lists every registered algorithm. Five workers divide unevenly among 2 or 3 ranks.
 std::vector<std::string> algorithms() {
   std::vector<std::string> all = {"double_binary_trees/n5/iid/d_psgd"};
-  for (const AlgorithmEntry& entry : algorithm_table()) all.push_back(fmt::format("{}/n5/label:60/{}", entry.tested_on, entry.name));
+  for (const AlgorithmEntry& entry : algorithm_table())
+    all.push_back(fmt::format("{}/n5/label:60/{}", entry.tested_on, for_three_steps(entry.name)));
+  all.push_back("complete/n5/label:60/streaming_diloco:every=2,fragments=2,delay=0,alpha=0.5");
   all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
   return all;
 }
@@ -54,11 +56,19 @@ TEST(TrainCuda, EveryVariationMatchesTheHost) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
     for (const std::string& variation : variations(entry)) {
-      if (variation == entry.name || entry.name == "splitnn") continue;
+      if (variation == for_three_steps(entry.name) || entry.name == "splitnn") continue;
       SCOPED_TRACE(variation);
       const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none", entry.tested_on + "/n5/iid/" + variation, "/kernels=ref");
       expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
     }
+}
+
+TEST(TrainCuda, AbsenceMatchesTheHost) {
+  NEEDS_DEVICE();
+  for (const char* algorithm : {"ring/n5/iid/d_psgd", "complete/n5/iid/scaffold:every=1"}) {
+    const std::string host = case_of("synthetic:6x6x1,3,60,20/logistic/none", algorithm, "/kernels=ref/absence=random:4:1");
+    expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()), run(host, *exchange::test_communicator()));
+  }
 }
 
 TEST(TrainCuda, AStepInOneLaunchIsClippedToo) {

@@ -4,6 +4,7 @@
 // environment: SKEWBENCH_CUDA_CHECKS=0 SKEWBENCH_CUDA_ORDER=random:1
 #include <gtest/gtest.h>
 
+#include "bench/train/algorithms/variations.h"
 #include "bench/train/models/network_cases.h"
 #include "bench/train/short_run.h"
 #include "comm/exchange/cuda_mpi_test_main.h"
@@ -167,7 +168,7 @@ TEST(GraphCuda, StepsFollowTheOptimiserWhileTheHostRunsAhead) {
 TEST(StreamsCuda, EveryAlgorithmKeepsItsBits) {
   NEEDS_DEVICE();
   for (const AlgorithmEntry& entry : algorithm_table())
-    expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none", entry.tested_on + "/n7/iid/" + entry.name + "/seed2");
+    expect_streams_to_keep_the_bits("2x2x1,3,70,20/mlp/none", entry.tested_on + "/n7/iid/" + for_three_steps(entry.name) + "/seed2");
 }
 
 TEST(StreamsCuda, WorkspacesAndAugmentedImagesAreNotShared) {

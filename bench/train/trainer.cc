@@ -2,6 +2,9 @@
 
 #include <unistd.h>
 
+#include <ranges>
+
+#include "bench/train/evaluation.h"
 #include "bench/train/python_algorithm.h"
 #include "bench/train/results/saved_model.h"
 #include "bench/train/tasks/make_task.h"
@@ -85,10 +88,11 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
       ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
                    [streams](int i) { return streams->buffered(i); });
       ctx_->record("stream_wait", "time spent waiting for samples, in s", [streams](int i) { return streams->waited(i); });
-      ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
     }
+    if (settings.hyper.absence.any()) ctx_->samples().count_with([this](int64_t step) { return samples_of_present_workers(step); });
     if (settings.algorithm_file) algorithm_ = make_python_algorithm(*ctx_, settings);
     else algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
+    record_samples();
     if (queue_)
       add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()), task_->bytes_per_stream(settings.hyper.batch),
                   ranks_on_host);
@@ -121,17 +125,95 @@ void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
 }
 
 template <class T>
+int64_t Trainer<T>::samples_of_present_workers(int64_t step) const {
+  int64_t samples = 0;
+  for (int i = 0; i < settings_.workers; ++i)
+    if (!settings_.hyper.absence.is_absent(i, step)) samples += settings_.hyper.batch;
+  return samples;
+}
+
+/// Adds the columns that show who has trained how much, if that can differ.
+template <class T>
+void Trainer<T>::record_samples() {
+  if (!ctx_->samples().is_uneven() && !feed_->streams()) return;
+  ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
+  if (!ctx_->samples().is_uneven()) return;
+  ctx_->record("share_of_updates", "a worker's share of the samples that all have trained on (fraction)", [this](int i) {
+    const int64_t all = ctx_->samples().after(state_.global<int64_t>(steps_)[0]);
+    return all > 0 ? static_cast<double>(feed_->samples_drawn(i)) / static_cast<double>(all) : std::nan("");
+  });
+}
+
+/// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour, not in the past.
+template <class T>
+void Trainer<T>::set_clocks_of_returning_workers() {
+  const int64_t step = ctx_->step();
+  const auto returns = [&](int i) { return step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1); };
+  if (std::ranges::none_of(std::views::iota(0, settings_.workers), returns)) return;
+  const std::vector<double> now = ctx_->collect([&](int i) { return meter_.clock.now(i); });
+  ctx_->for_each_worker([&](int i) {
+    if (!returns(i)) return;
+    for (const topology::Graph& graph : settings_.topology.graphs)
+      for (const int j : graph.in(i)) meter_.clock.wait_until(i, now[static_cast<std::size_t>(j)]);
+  });
+}
+
+template <class T>
+std::vector<int64_t> Trainer<T>::evaluation_steps() const {
+  const int64_t steps = planned_steps();
+  const Duration& every = settings_.eval_every;
+  if (settings_.eval_seconds) return {steps};
+  if (every.is_steps || !ctx_->samples().is_uneven()) return train::evaluation_steps(steps_in(every), steps);
+  return train::evaluation_steps(ctx_->samples(), every.count, steps);
+}
+
+template <class T>
 void Trainer<T>::begin_step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->epoch_after(1), planned_steps()));
+  const SampleCount& samples = ctx_->samples();
+  const int64_t planned = planned_steps();
+  const double epochs_per_step = samples.is_uneven() ? samples.epoch_after(planned) / static_cast<double>(planned) : samples.epoch_after(1);
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, epochs_per_step, planned));
   ++steps;
+  if (settings_.hyper.absence.any() && !settings_.has_partial_rounds) set_clocks_of_returning_workers();
+}
+
+template <class T>
+std::vector<std::string> Trainer<T>::closing_warnings(int64_t steps) {
+  const std::string between = warning_between_averages(steps);
+  return {between.empty() ? algorithm_->closing_warning() : between, warning_of_young_statistics()};
+}
+
+/// Empty unless the run has ended between two periodic averages.
+template <class T>
+std::string Trainer<T>::warning_between_averages(int64_t steps) const {
+  const int64_t since = algorithm_->steps_since_average();
+  if (since == 0 || settings_.workers == 1) return "";
+  return fmt::format(
+      "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps,
+      since == steps ? "before its first average" : fmt::format("between two averages (the last at step {})", steps - since));
+}
+
+/// Collective. Empty unless workers that seldom took part are evaluated with running statistics of their own.
+template <class T>
+std::string Trainer<T>::warning_of_young_statistics() {
+  constexpr int64_t kEnoughBatches = 50;  // each keeps 0.9 of a statistic, so 0.5 % of the initial one is left
+  const bool has_local_statistics = ctx_->exchanged() < ctx_->layout().size() && !settings_.hyper.freeze_statistics;
+  if (!ctx_->samples().is_uneven() || !has_local_statistics) return "";
+  const std::vector<int64_t> batches = ctx_->collect([&](int i) { return ctx_->updates_so_far(i); });
+  const auto young = std::ranges::count_if(batches, [](int64_t count) { return count < kEnoughBatches; });
+  if (young == 0) return "";
+  return fmt::format(
+      "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use --running-stats mixed", young,
+      settings_.workers, kEnoughBatches);
 }
 
 template <class T>
 std::string Trainer<T>::mean_route(exchange::VirtualClock& clock) const {
   if (!takes_exact_means(settings_)) return "";
-  return clock.route_of(topology::Collective::mean, static_cast<double>(ctx_->exchanged()) * sizeof(T)).route.name();
+  const auto elements = static_cast<double>(ctx_->exchanged() / algorithm_->parts_of_mean());
+  return clock.route_of(topology::Collective::mean, elements * sizeof(T)).route.name();
 }
 
 template class Trainer<float>;

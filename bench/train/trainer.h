@@ -22,8 +22,14 @@ class Trainer {
   void step(double epoch) { begin_step(epoch), algorithm_->step(); }
 
   /// Not rounded.
-  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_->steps_in(duration.count); }
+  double steps_in(const Duration& duration) const { return duration.is_steps ? duration.count : ctx_->samples().steps_in(duration.count); }
   int64_t planned_steps() const { return std::llround(steps_in(settings_.epochs)); }  ///< of --epochs
+
+  /// Returns the steps after which the models are evaluated, ascending. With an interval in virtual seconds, only the last is known.
+  std::vector<int64_t> evaluation_steps() const;
+
+  /// Collective. Returns what the result of a run that has ended after `steps` should warn of. Some entries may be empty.
+  std::vector<std::string> closing_warnings(int64_t steps);
 
   /// Returns the route by which the exact mean of the models travels on that clock, such as "hub:3". Empty if the run takes none.
   std::string mean_route(exchange::VirtualClock& clock) const;
@@ -34,6 +40,11 @@ class Trainer {
 
  private:
   void exchange_setup_messages(const partitions::Dataset& dataset);
+  int64_t samples_of_present_workers(int64_t step) const;
+  void record_samples();
+  std::string warning_between_averages(int64_t steps) const;
+  std::string warning_of_young_statistics();
+  void set_clocks_of_returning_workers();
 
   const Settings& settings_;
   const exchange::Placement placement_;

@@ -1,6 +1,7 @@
 #include "comm/all_reduce/all_reduce.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "comm/exchange/phase_timer.h"
@@ -16,6 +17,8 @@ AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placemen
       result_(transport.memory()) {
   REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
   result_.at_least(count);
+  everyone_.resize(static_cast<std::size_t>(placement.workers()));
+  std::iota(everyone_.begin(), everyone_.end(), 0);
 }
 
 /// The payload of every method is that of slices: a worker sends each other worker that one's slice of its vector, and its own slice of the
@@ -39,19 +42,24 @@ void AllReduce<T>::transfer(const std::vector<exchange::Message>& sends, std::ve
 
 /// Sends each rank its slice of every local vector, without packing, and receives this rank's slice of every remote vector.
 template <class T>
-void AllReduce<T>::scatter(const exchange::VectorOf<const T>& source) {
+void AllReduce<T>::scatter(const std::vector<int>& members, const exchange::VectorOf<const T>& source) {
   const int64_t own = slice_begin(placement_.last()) - slice_begin(placement_.first()), size = sizeof(T);
   std::vector<exchange::Message> sends;
   int64_t to_receive = 0;
   received_.clear();
+  const auto members_on = [&](int rank) {
+    return std::span(std::ranges::lower_bound(members, placement_.first_of(rank)),
+                     std::ranges::lower_bound(members, placement_.first_of(rank + 1)));
+  };
   for (int rank = 0; rank < placement_.ranks(); ++rank) {
     if (rank == placement_.rank()) continue;
     const int first = placement_.first_of(rank), last = placement_.first_of(rank + 1);
     const int64_t begin = slice_begin(first), theirs = slice_begin(last) - begin;
-    for (int i = placement_.first(); i < placement_.last() && theirs > 0; ++i)
-      sends.push_back({rank, const_cast<T*>(source(i)) + begin, theirs * size, {i, first}});
-    for (int i = first; i < last && own > 0; ++i) received_.push_back({rank, nullptr, own * size, {i, placement_.first()}});
-    if (!transport_.reads_in_place(rank, own * size)) to_receive += own * (last - first);
+    for (const int i : members_on(placement_.rank()))
+      if (theirs > 0) sends.push_back({rank, const_cast<T*>(source(i)) + begin, theirs * size, {i, first}});
+    for (const int i : members_on(rank))
+      if (own > 0) received_.push_back({rank, nullptr, own * size, {i, placement_.first()}});
+    if (!transport_.reads_in_place(rank, own * size)) to_receive += own * std::ssize(members_on(rank));
   }
   T* arrival = buffer_.at_least(to_receive);
   for (exchange::Message& message : received_)
@@ -87,15 +95,16 @@ void AllReduce<T>::sum_into_result(const Inputs& inputs, int64_t begin, int64_t 
 }
 
 template <class T>
-void AllReduce<T>::sum_slices(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
-  if (placement_.ranks() > 1) scatter(source);
+void AllReduce<T>::sum_slices(const std::vector<int>& members, const std::vector<double>& weight,
+                              const exchange::VectorOf<const T>& source) {
+  if (placement_.ranks() > 1) scatter(members, source);
   const int64_t begin = slice_begin(placement_.first()), own = slice_begin(placement_.last()) - begin;
   if (own > 0) {
     Inputs inputs;
     std::size_t remote = 0;
-    for (int i = 0; i < placement_.workers(); ++i) {
+    for (const int i : members) {
       const T* data = placement_.hosts(i) ? source(i) + begin : static_cast<const T*>(received_[remote++].data);
-      inputs.push_back({data, 1, static_cast<T>(weight[static_cast<std::size_t>(i)])});
+      inputs.push_back({data, 1, static_cast<T>(weight[inputs.size()])});
     }
     sum_into_result(inputs, begin, own);
   }
@@ -160,17 +169,29 @@ void AllReduce<T>::sum_by_library(const Inputs& local) {
 }
 
 template <class T>
-const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
+const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source, exchange::Waiting waiting) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   if (!method_)  // not in the constructor, whose callers may fail on some ranks only
     method_ = choose_method(placement_, hosts_of_ranks(transport_.communicator()), count_, sizeof(T), transport_.memory().on_device());
   switch (method_->kind) {
-    case Method::slices: sum_slices(weight, source); break;
+    case Method::slices: sum_slices(everyone_, weight, source); break;
     case Method::running_sum: pass_running_sum(local_inputs(weight, source)); break;
     case Method::library: sum_by_library(local_inputs(weight, source)); break;
   }
   count_payload();
-  meter_.clock.run_collective(transport_.communicator(), topology::Collective::mean, static_cast<double>(count_) * sizeof(T));
+  meter_.clock.run_collective(transport_.communicator(), topology::Collective::mean, static_cast<double>(count_) * sizeof(T), waiting);
+  return result_.data();
+}
+
+template <class T>
+const T* AllReduce<T>::combine_among(const std::vector<int>& members, const std::vector<double>& weight,
+                                     const exchange::VectorOf<const T>& source) {
+  const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
+  sum_slices(members, weight, source);
+  const int64_t bytes = count_ * static_cast<int64_t>(sizeof(T));
+  for (const int i : members)
+    if (placement_.hosts(i)) meter_.ledger.to_all(i).payload += 2 * bytes;
+  meter_.clock.run_mean_among(transport_.communicator(), members, static_cast<double>(bytes));
   return result_.data();
 }
 

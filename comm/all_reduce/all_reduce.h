@@ -28,13 +28,18 @@ class AllReduce {
 
   /// Collective. Returns sum_i weight[i] * source(i) over all n workers. The workers of a rank share one result, which is in the
   /// transport's memory and valid until the next call.
-  const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
+  const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
+                   exchange::Waiting waiting = exchange::Waiting::now);
+
+  /// Collective. The same over some workers, ascending and at least one; weight[k] is that of members[k]. All ranks get the result, by
+  /// the method of slices. Payload and virtual time are those of a server: each member sends one vector and receives one.
+  const T* combine_among(const std::vector<int>& members, const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
 
  private:
   using Inputs = std::vector<mix::Input<T>>;
 
-  void sum_slices(const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
-  void scatter(const exchange::VectorOf<const T>& source);
+  void sum_slices(const std::vector<int>& members, const std::vector<double>& weight, const exchange::VectorOf<const T>& source);
+  void scatter(const std::vector<int>& members, const exchange::VectorOf<const T>& source);
   void gather();
   void pass_running_sum(const Inputs& local);
   void add_to_running_sum(const Inputs& local, int64_t begin, int64_t length);
@@ -51,6 +56,7 @@ class AllReduce {
   exchange::Meter& meter_;
   int64_t count_;
   std::optional<Method> method_;
+  std::vector<int> everyone_;
   std::vector<exchange::Message> received_;  // this rank's slices of the remote workers' vectors, ascending
   Buffer<T> buffer_;                         // holds those that cannot be read in place
   Buffer<T> result_;                         // [count]

@@ -17,13 +17,23 @@ double VirtualClock::latest() const {
   return latest;
 }
 
+double VirtualClock::latest(const Communicator& communicator) const {
+  double last = latest();
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &last, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
+  return last;
+}
+
 void VirtualClock::wait_until(int worker, double seconds) {
   if (runs()) times(worker)[0] = std::max(times(worker)[0], seconds);
 }
 
 void VirtualClock::compute(int worker, double samples) {
   if (events_) events_->push_back([=](VirtualClock& clock, const Communicator&) { clock.compute(worker, samples); });
-  if (runs()) times(worker)[0] += samples * speeds_->sample_time(worker) * speeds_->network.slowdown(worker);
+  if (runs()) times(worker)[0] += seconds_for(worker, samples);
+}
+
+double VirtualClock::seconds_for(int worker, double samples) const {
+  return samples * speeds_->sample_time(worker) * speeds_->network.slowdown(worker);
 }
 
 void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
@@ -50,12 +60,28 @@ const topology::TimedRoute& VirtualClock::route_of(topology::Collective collecti
   return routes_[key];
 }
 
-void VirtualClock::run_collective(const Communicator& communicator, topology::Collective collective, double bytes) {
+void VirtualClock::run_collective(const Communicator& communicator, topology::Collective collective, double bytes, Waiting waiting) {
   if (!runs()) return;
-  if (events_) events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_collective(all, collective, bytes); });
-  double last = latest();
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &last, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
-  const double end = last + route_of(collective, bytes).seconds;
+  if (events_)
+    events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_collective(all, collective, bytes, waiting); });
+  const double end = latest(communicator) + route_of(collective, bytes).seconds;
+  for (int i = state_->first(); i < state_->last(); ++i) {
+    if (waiting == Waiting::now) wait_until(i, end);
+    else times(i)[1] = end;
+  }
+}
+
+void VirtualClock::await_collective() {
+  if (!runs()) return;
+  if (events_) events_->push_back([](VirtualClock& clock, const Communicator&) { clock.await_collective(); });
+  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, times(i)[1]);
+}
+
+void VirtualClock::run_mean_among(const Communicator& communicator, const std::vector<int>& members, double bytes) {
+  if (!runs()) return;
+  if (events_) events_->push_back([=](VirtualClock& clock, const Communicator& all) { clock.run_mean_among(all, members, bytes); });
+  const int hub = route_of(topology::Collective::mean, bytes).route.hub.value_or(0);  // a single worker has no route
+  const double end = latest(communicator) + topology::hub_seconds(network(), hub, members, bytes);
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
 }
 

@@ -24,6 +24,9 @@ struct Speeds {
   topology::Route route{};  ///< of collectives
 };
 
+/// When workers wait for a collective: at once, or in VirtualClock::await_collective().
+enum class Waiting { now, later };
+
 /// The clocks of the local workers. They stay at 0 until start().
 class VirtualClock {
  public:
@@ -33,8 +36,14 @@ class VirtualClock {
 
   double now(int worker) const { return runs() ? times(worker)[0] : 0; }  ///< seconds
   double latest() const;                                                  ///< of the local workers
+  double latest(const Communicator& communicator) const;                  ///< Collective. Of all workers.
   void wait_until(int worker, double seconds);
   void compute(int worker, double samples);
+
+  // For algorithms that plan their own times. The clock must run.
+  double seconds_for(int worker, double samples) const;  ///< of any worker's computation
+  const topology::Network& network() const { return speeds_->network; }
+  void set(int worker, double seconds) { times(worker)[0] = times(worker)[1] = seconds; }
 
   /// Sends a local worker's messages of a round.
   void send(int from, std::vector<topology::Outgoing>& messages);
@@ -44,11 +53,14 @@ class VirtualClock {
   void end_round(std::span<const topology::Incoming> remote = {});
 
   /// Collective. Waits for the last worker, then adds the time of the collective.
-  void run_collective(const Communicator& communicator, topology::Collective collective, double bytes);
+  void run_collective(const Communicator& communicator, topology::Collective collective, double bytes, Waiting waiting = Waiting::now);
+  void await_collective();
+  /// Collective. The same for a mean of some workers, through the hub of the speeds' route. The other workers wait too.
+  void run_mean_among(const Communicator& communicator, const std::vector<int>& members, double bytes);
   /// Returns the route that such a collective takes, and its time. The clock must run.
   const topology::TimedRoute& route_of(topology::Collective collective, double bytes);
 
-  /// A call of compute(), send(), end_round() or run_collective() on a single rank.
+  /// A computation, a round of messages or a collective, on a single rank.
   using Event = std::function<void(VirtualClock&, const Communicator&)>;
   /// Appends those calls to `events` from now on, so that a clock with other speeds can repeat them. Null ends that.
   void record_into(std::vector<Event>* events) { events_ = events; }

@@ -31,8 +31,9 @@ void Gossip<T>::open_channels() {
   while (channels_.size() < at(static_cast<int>(vectors_.size()), 0)) {
     const int lane = static_cast<int>(channels_.size()) % lanes;
     const int64_t length = exchange::lane_length(count_, lane, lanes);
-    channels_.push_back(
-        exchange_.open({.name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true}));
+    exchange::Channel channel{.name = "gossip", .lane = lane, .element_bytes = sizeof(T), .bound = length, .is_read_in_place = true};
+    if (is_absent_) channel.addressing = exchange::Addressing::per_edge, channel.fixed_length = false;
+    channels_.push_back(exchange_.open(channel));
     for (int i = 0; i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory());
   }
   if (!number_ || number_channel_ >= 0) return;
@@ -58,9 +59,16 @@ void Gossip<T>::post_vectors() {
           sums_.add({{&strided, 1}, length, packed->at_least(length), 1});
           message = packed->data();
         }
-        exchange_.post(channels_[at(v, lane)], i, {message, length});
+        post(channels_[at(v, lane)], lane, i, {message, length});
       }
   sums_.form();
+}
+
+template <class T>
+void Gossip<T>::post(int channel, int lane, int from, exchange::Slice message) {
+  if (!is_absent_) return exchange_.post(channel, from, message);
+  for (const int to : exchange_.topology().graph(phase_, lane).out(from))
+    exchange_.post(channel, from, to, is_absent_(from) || is_absent_(to) ? exchange::Slice{} : message);
 }
 
 template <class T>
@@ -77,12 +85,30 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
   exchange_.begin(phase, channels);
 }
 
-/// Returns worker i's mixing weights, renormalised if messages were lost. Valid until the next call.
+/// Returns worker i's mixing weights, with those of edges to or from absent workers on the diagonal. Valid until the next call.
 template <class T>
-const topology::MixingRow& Gossip<T>::row(int lane, int i) {
+const topology::MixingRow& Gossip<T>::row_without_absent(int lane, int i) {
   const topology::Topology& topology = exchange_.topology();
   const topology::MixingRow& all =
       weights_[static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane)].rows[static_cast<std::size_t>(i)];
+  if (!is_absent_) return all;
+  if (is_absent_(i)) return present_ = {{i}, {1.0}};
+  double moved = 0;
+  for (std::size_t k = 0; k < all.worker.size(); ++k)
+    if (is_absent_(all.worker[k])) moved += all.weight[k];
+  present_.worker.clear(), present_.weight.clear();
+  for (std::size_t k = 0; k < all.worker.size(); ++k) {
+    if (is_absent_(all.worker[k])) continue;
+    present_.worker.push_back(all.worker[k]);
+    present_.weight.push_back(all.worker[k] == i ? all.weight[k] + moved : all.weight[k]);
+  }
+  return present_;
+}
+
+/// Returns those weights, renormalised if messages were lost. Valid until the next call.
+template <class T>
+const topology::MixingRow& Gossip<T>::row(int lane, int i) {
+  const topology::MixingRow& all = row_without_absent(lane, i);
   if (!exchange_.loses_messages()) return all;
   arrived_.worker.clear(), arrived_.weight.clear();
   double sum = 0, kept = 0;

@@ -8,6 +8,9 @@
 // If messages are lost, the remaining weights, including the worker's own, are rescaled to the original row sum. This follows
 // epfml/relaysgd since commit 0e7551a. Earlier versions left the self-weight out of the sum, and the published runs diverged.
 //
+// An absent worker sends and receives nothing. The weights of its edges move to the diagonal at both ends, so symmetric weights still
+// preserve the mean. We found no published rule for this.
+//
 // Column-stochastic weights (topology::push_weights) and a scalar `number` give push-sum (Kempe, Dobra, Gehrke, "Gossip-based computation
 // of aggregate information", FOCS 2003). x_i / number_i converges to the mean on any strongly connected graph.
 #pragma once
@@ -36,6 +39,9 @@ class Gossip {
   /// `weights` replaces the topology's mixing weights and is indexed [phase * lanes + lane].
   Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights = {}, int64_t length = 0);
 
+  /// Before the first round: each round asks which workers are absent. Messages then go by edge, and are empty if either end is.
+  void leave_out(std::function<bool(int worker)> is_absent) { is_absent_ = std::move(is_absent); }
+
   /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are in flight. The phase
   /// defaults to the exchange's round count.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors, std::optional<int64_t> phase = {},
@@ -51,6 +57,8 @@ class Gossip {
   void open_channels();
   std::size_t at(int vector, int lane) const { return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane); }
   void post_vectors();
+  void post(int channel, int lane, int from, exchange::Slice message);
+  const topology::MixingRow& row_without_absent(int lane, int worker);
   const topology::MixingRow& row(int lane, int worker);
   mix::Input<T> input(int vector, int lane, int from, int to, int64_t begin, T weight) const;
   void mix_vectors(int64_t begin, int64_t end);
@@ -65,6 +73,8 @@ class Gossip {
   std::vector<Averaged<T>> vectors_;
   exchange::VectorOf<double> number_;
   int number_channel_ = -1;                // opened on demand
+  std::function<bool(int)> is_absent_;     // null if nobody ever is
+  topology::MixingRow present_;            // the result of row_without_absent()
   topology::MixingRow arrived_;            // the result of row() after message loss
   mix::Sums<T> sums_{exchange_.memory()};  // empty between calls; a member, so that short rounds need not allocate
 };

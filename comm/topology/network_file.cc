@@ -23,20 +23,6 @@ constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8}, {"kbit/s", 1e3 / 8}, {"Mbit/s
 constexpr const char* kAnySite = "*";
 const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
 
-/// Splits a line at commas, without its comment and blanks. A spreadsheet may add quotes and a byte order mark.
-std::vector<std::string> fields_of(std::string line) {
-  if (line.starts_with("\xEF\xBB\xBF")) line.erase(0, 3);
-  line = line.substr(0, line.find('#'));
-  std::erase_if(line, [](char c) { return std::string_view(" \t\r\"").find(c) != std::string_view::npos; });
-  std::vector<std::string> fields(1);
-  for (const char c : line) {
-    if (c == ',') fields.emplace_back();
-    else fields.back() += c;
-  }
-  while (!fields.empty() && fields.back().empty()) fields.pop_back();
-  return fields;
-}
-
 /// The rows of a file. Sites are numbered in the order in which they first appear.
 class LinkRows {
  public:
@@ -126,7 +112,7 @@ Sites read_sites(const std::string& path, int workers) {
   int number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
-    const std::vector<std::string> fields = fields_of(line);
+    const std::vector<std::string> fields = csv_fields(line);
     if (fields.empty()) continue;
     try {
       const bool is_header = fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);

@@ -100,6 +100,13 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
   return left;
 }
 
+double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free) {
+  const Link link = network.link(from, to);
+  uplink_free = std::max(uplink_free, start) + bytes / network.uplink(from);
+  downlink_free = std::max(downlink_free, start + link.latency) + bytes / network.downlink(to);
+  return std::max({start + link.latency + bytes / link.bandwidth, uplink_free + link.latency, downlink_free});
+}
+
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute) {
   const auto workers = static_cast<std::size_t>(topology.workers);
   std::vector<double> now(workers), left(workers);
@@ -162,6 +169,17 @@ TimedRoute time_collective(const Network& network, int workers, Collective colle
   else if (is_allowed(Kind::hub))
     for (int hub = 0; hub < std::min(timer.distinct(), kMostHubs); ++hub) consider({Kind::hub, hub}, timer.through(hub));
   return best;
+}
+
+double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double bytes) {
+  const double at_hub = bytes * static_cast<double>(std::ssize(members) - std::ranges::count(members, hub));
+  double there = 0, back = 0;
+  for (const int i : members) {
+    if (i == hub) continue;
+    there = std::max(there, message_seconds(network, i, hub, bytes, bytes, at_hub));
+    back = std::max(back, message_seconds(network, hub, i, bytes, at_hub, bytes));
+  }
+  return there + back;
 }
 
 }  // namespace skewbench::topology

@@ -6,6 +6,7 @@
 //   a sender     computes on while its messages travel. Those of its next round leave when these have left.
 //   a receiver   waits until all its messages of the round are due.
 //   a collective starts when the last worker is ready, and ends for all at once. Route lists the ways in which it can travel.
+// Asynchronous messages have no rounds. They queue for their sender's uplink and their receiver's downlink, in the order of sending.
 #pragma once
 
 #include <optional>
@@ -40,6 +41,10 @@ struct Incoming {
 /// Returns when they have left.
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming);
 
+/// Returns when an asynchronous message arrives that is ready at the time `start`. `uplink_free` and `downlink_free` are the times at which
+/// the sender's uplink and the receiver's downlink have carried all earlier messages. They are advanced.
+double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free);
+
 /// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and then sends a
 /// vector of `bytes` along its edges.
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute);
@@ -72,5 +77,8 @@ struct TimedRoute {
 
 /// Returns the fastest route that `allowed` permits.
 TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes, const Route& allowed = {});
+
+/// Returns the seconds of a mean of some workers' vectors through a hub, which need not be one of them.
+double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double bytes);
 
 }  // namespace skewbench::topology

@@ -38,6 +38,7 @@ CASES = {
     "diloco": "diloco --optimizer adamw --weight-decay 0.1",
     "dpa": "dpa:a_start=0.5,a_end=0.01,a_epochs=20,b_epochs=3 --momentum 0.95 --lr 0.1 --lr-schedule ramp:5",
     "fedavg by epochs": "fedavg:epochs=4,momentum=reset --momentum 0",
+    "fedbuff": "fedbuff:buffer=3 --sample-time 1,1.41,1.73,2.23,3.14 --latency 0",
     "FedNova": "fedavg:epochs=4,momentum=reset,nova=on --momentum 0",
     "FedNova with momentum": "fedavg:epochs=4,momentum=reset,nova=on --momentum-kind heavy_ball",
     "FedProx": "fedavg:mu=0.5 --momentum 0",
@@ -52,6 +53,7 @@ CASES = {
     "scaffold": "scaffold --momentum 0",
     "sgp": "sgp:offsets=intended --topology exponential_one_peer",
     "skewscout": "skewscout:travel=4 --lr 0.01",
+    "streaming_diloco": "streaming_diloco:fragments=2,alpha=0.5",
 }
 SETTINGS = ("lr", "lr-schedule", "optimizer", "momentum", "momentum-kind", "weight-decay", "codec", "stream")
 
@@ -158,9 +160,11 @@ def parameter_defaults(algorithm: str, given: dict[str, str]) -> dict[str, str]:
 
 
 def run_case(problem: dict, case: str) -> Answer | None:
-    """Runs "ALGORITHM:PARAMETERS OPTIONS". Returns None for an algorithm that needs images."""
+    """Runs "ALGORITHM:PARAMETERS OPTIONS". Returns None for an algorithm that needs images or our random numbers."""
     specification, *words = case.split()
     algorithm, _, pairs = specification.partition(":")
+    if algorithm == "ad_psgd":
+        return None
     given = dict(pair.split("=") for pair in pairs.split(",") if pair)
     parameters = parameter_defaults(algorithm, given)
     if parameters.get("every", "1") != "1" and "epochs" not in given:

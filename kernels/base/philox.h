@@ -34,6 +34,9 @@ enum class Purpose : uint32_t {
   feature_noise = 20,
   dropout = 21,
   anchors = 22,
+  absence = 23,
+  participation = 24,
+  partner = 25,
 };
 
 /// 128 bits as four words. The words are named members because a dynamically indexed array goes to slow local memory on a GPU.

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/context.h"
+#include "bench/train/step_halves.h"
 #include "kernels/base/names.h"
 #include "kernels/base/parameters.h"
 
@@ -24,6 +24,8 @@ class Algorithm {
   virtual void step() = 0;
   /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
   virtual int64_t steps_since_average() const { return 0; }
+  /// For algorithms that take the exact mean of a part of the model at a time: the number of parts.
+  virtual int64_t parts_of_mean() const { return 1; }
   /// A sentence for the start of the log, or nothing.
   virtual std::string note() const { return ""; }
   /// Collective. Returns what the result of a finished run should warn of, or "".
@@ -35,6 +37,7 @@ class Algorithm {
 // Topology requirements for AlgorithmEntry::runs_on. Each throws if the topology does not meet it.
 void any_graph(const topology::Topology&);
 void one_graph(const topology::Topology&);  ///< the same graph for all steps and coordinates
+void one_undirected_graph(const topology::Topology&);
 void complete_graph(const topology::Topology&);
 void trees(const topology::Topology&);
 void star(const topology::Topology&);      ///< centred on worker 0
@@ -85,6 +88,8 @@ struct AlgorithmEntry {
   std::vector<Rejection> rejects{};
   const char* before_mixing = nullptr;   ///< name of the vectors that still hold the local step's result after step(), for --eval-point
   bool tolerates_message_loss = false;   ///< allows --drop; set it if the source defines how to handle a lost message
+  bool tolerates_absence = false;        ///< allows --absence
+  bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on the virtual clock
   bool has_own_weights = false;          ///< ignores the topology's mixing weights, so --weights is rejected
   bool uses_all_reduce = false;          ///< averages with MeanOfAll throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected

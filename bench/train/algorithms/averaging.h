@@ -1,4 +1,4 @@
-// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers. Gossip is in context.h.
+// Averaging schemes for algorithms: RelaySum on a tree, and the exact mean over all workers. Gossip is in step_halves.h.
 #pragma once
 
 #include <optional>
@@ -53,6 +53,10 @@ class MeanOfAll {
   const T* of(const Vectors<T>& source, const std::vector<double>& weight) {
     REQUIRE(all_reduce_, "codec {} supports means but not weighted sums", ctx_.hyper().codec.spelling());
     return all_reduce_->combine(weight, source);
+  }
+  /// The same over some workers, where weight[k] is that of members[k]. There must be no codec.
+  const T* among(const std::vector<int>& members, const Vectors<T>& source, const std::vector<double>& weight) {
+    return all_reduce_.value().combine_among(members, weight, source);
   }
   /// 1/n sum_j source(j).
   const T* of(const Vectors<T>& source) {

@@ -39,6 +39,7 @@ const Registered<DPsgd> d_psgd{
      .tested_on = "ring",
      .parameters = {gossip_period()},
      .before_mixing = "half_step",
-     .tolerates_message_loss = true}};
+     .tolerates_message_loss = true,
+     .tolerates_absence = true}};
 
 }  // namespace skewbench::train

@@ -21,6 +21,7 @@ struct DecentLam : Algorithm {
     const double beta = ctx.hyper().momentum;
     gossip.average([&](int i) { prepare(i); }, {{half, averaged}});
     ctx.for_each_worker([&](int i) {
+      if (ctx.is_absent(i)) return;
       T *x = ctx.x(i), *m = momentum(i), *moved = ctx.gradient();
       ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, moved);  // rounded once
       ctx.copy(averaged(i), x);                                    // x - lr e, and the running statistics
@@ -30,6 +31,7 @@ struct DecentLam : Algorithm {
   }
 
   void prepare(int i) {
+    if (ctx.is_absent(i)) return ctx.copy(ctx.x(i), half(i));
     ctx.train_with_decay(i, ctx.x(i), ctx.gradient());
     ctx.descend(ctx.x(i), ctx.gradient(), half(i));
   }
@@ -40,6 +42,7 @@ const Registered<DecentLam> decentlam{{.name = "decentlam",
                                        .runs_on = any_graph,
                                        .tested_on = "ring",
                                        .rejects = {{"optimizer", kOwnMomentum}, {"momentum-kind", kOwnMomentum}},
+                                       .tolerates_absence = true,
                                        .eigenvalues_above = [](const Parameters&) { return -1.0; }}};
 
 }  // namespace skewbench::train

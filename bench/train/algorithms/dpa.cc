@@ -30,7 +30,7 @@ struct Dpa : Algorithm {
   /// Returns a or b at the end of this step. It moves geometrically from NAME_start to NAME_end in NAME_epochs, rounded to whole steps.
   double scheduled(const std::string& name) const {
     const auto of = [&](const char* suffix) { return ctx.parameters().number(name + suffix); };
-    const double done = static_cast<double>(ctx.step() + 1), steps = std::round(ctx.steps_in(of("_epochs")));
+    const double done = static_cast<double>(ctx.step() + 1), steps = std::round(ctx.samples().steps_in(of("_epochs")));
     return of("_start") * std::pow(of("_end") / of("_start"), done / std::max(done, steps));
   }
 

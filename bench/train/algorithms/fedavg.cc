@@ -40,11 +40,8 @@ struct FedAvg : LocalRounds<T> {
   }
 
   void normalise() {
-    std::vector<double> terms;
-    ctx.for_each_worker([&](int i) { terms.push_back(this->weights[static_cast<std::size_t>(i)] * reach(i)); });
-    double mean_reach = 0;
-    for (const double term : ctx.all_gather(terms)) mean_reach += term;
-    ctx.for_each_worker([&](int i) {
+    const double mean_reach = this->mean_of_numbers([&](int i) { return reach(i); });
+    this->for_each_member([&](int i) {
       const double scale = reach(i) != 0 ? mean_reach / reach(i) : 1;  // a rate of 0 reaches nowhere
       ctx.combine_parameters({{1, ctx.x(i)}, {-1, start}}, ctx.x(i));
       ctx.combine_parameters({{1, start}, {scale, ctx.x(i)}}, ctx.x(i));
@@ -65,6 +62,7 @@ const Registered<FedAvg> fedavg{
      .parameters = round_parameters(
          "50", {{"mu", "0", "[0, inf)", "FedProx: strength of the pull towards the last average"},
                 {"nova", "off", "off | on", "FedNova: normalise each update by its local steps, which differ only with epochs"}}),
+     .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true,
      .tunable = {"every", {"5", "10", "20", "50", "200", "500", "1000"}}}};  // SkewScout's list, from memory

@@ -95,6 +95,7 @@ struct Problem {
              const exchange::Communicator& communicator = *exchange::test_communicator()) {
     Trainer<double> trainer = make_trainer(communicator);
     for (int step = 0; step < steps; ++step) trainer.step(static_cast<double>(step) / kStepsPerEpoch);
+    trainer.context().complete_models();
     if (payload_of_first) *payload_of_first = trainer.context().meter().ledger.sent_by(trainer.context().first()).payload;
     Matrix rows(static_cast<std::size_t>(settings.workers), 0);
     trainer.context().for_each_worker([&](int i) {
@@ -111,7 +112,8 @@ struct Problem {
     for (world.step = 0; world.step < steps; ++world.step) {
       world.epoch = static_cast<double>(world.step) / kStepsPerEpoch;
       world.lr = settings.learning_rate.at(world.epoch);
-      rule(world);
+      if (settings.has_partial_rounds || !settings.hyper.absence.any()) rule(world);
+      else world.only([&](std::size_t i) { return !world.is_absent(i); }, [&] { rule(world); });
     }
     return world.x;
   }

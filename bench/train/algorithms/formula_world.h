@@ -108,11 +108,32 @@ struct World {
   int64_t sent_bytes = 0;                           // bytes sent per receiver, summed over all senders
   int64_t rounds = 1;                               // message rounds per step
 
+  std::vector<int64_t> missed = std::vector<int64_t>(static_cast<std::size_t>(settings.workers));  // [worker]: steps without an update
+  std::map<std::pair<std::string, std::size_t>, double> numbers{};                                 // by name and worker, initially zero
+  double now = 0;  // virtual time, for asynchronous algorithms
+
   int n() const { return settings.workers; }
   double momentum() const { return settings.hyper.momentum; }
   const Parameters& parameters() const { return algorithm; }
   Matrix zeros() const { return Matrix(x0.size(), x0[0].size()); }
   Matrix& keep(const std::string& name) { return kept.try_emplace(name, zeros()).first->second; }
+
+  double& number(const std::string& name, std::size_t worker) { return numbers[{name, worker}]; }
+
+  bool is_absent(std::size_t i) const { return settings.hyper.absence.is_absent(static_cast<int>(i), step); }
+  /// Runs an action, and undoes what it did to the model and the moments of each worker that does not take part.
+  void only(const std::function<bool(std::size_t)>& takes_part, const std::function<void()>& action) {
+    const Matrix models = x, m = keep("m"), v = keep("v");
+    action();
+    for (std::size_t i = 0; i < x.size(); ++i)
+      if (!takes_part(i)) x[i] = models[i], keep("m")[i] = m[i], keep("v")[i] = v[i], ++missed[i];
+  }
+  /// W + the Laplacian of the edges that touch an absent worker.
+  Matrix without_absent(const Matrix& all) const {
+    const Matrix cut = all.each([&](auto i, auto j, double weight) { return i != j && (is_absent(i) || is_absent(j)) ? weight : 0; });
+    const Matrix sums = cut * Matrix(cut.size(), 1, 1);
+    return all - cut + cut.each([&](auto i, auto j, double) { return i == j ? sums[i][0] : 0; });
+  }
 
   /// Counts a sparse broadcast of one worker: doubles and int32 indices, padded to whole doubles.
   void count_sparse(int64_t coordinates) { sent_bytes += 8 * (coordinates + (coordinates + 1) / 2); }
@@ -132,8 +153,9 @@ struct World {
     Random random(settings.hyper.seed, static_cast<uint32_t>(j * x0.size() + i), static_cast<uint32_t>(round), Purpose::fault);
     return (second_tree ? (random.uniform(), random.uniform()) : random.uniform()) < settings.drop;
   }
-  /// Zeroes the weights of lost messages, and rescales each row to its original sum.
-  Matrix without_losses(const Matrix& all, int64_t round) const {
+  /// Leaves out absent workers, zeroes the weights of lost messages, and rescales each row to its original sum.
+  Matrix without_losses(const Matrix& weights, int64_t round) const {
+    const Matrix all = without_absent(weights);
     const Matrix arrived = all.each([&](auto i, auto j, double weight) { return i != j && is_lost(j, i, round) ? 0 : weight; });
     const Matrix ones(x0.size(), 1, 1), before = all * ones, after = arrived * ones;
     return arrived.each([&](auto i, auto, double weight) { return weight * before[i][0] / after[i][0]; });
@@ -197,10 +219,11 @@ struct World {
   }
   /// Kingma and Ba, algorithm 1, where `share` is 1 - beta_1.
   Matrix adam(const Matrix& g, Matrix& m, Matrix& v, double share) const {
-    const auto missing = [&](double beta) { return 1 - std::pow(beta, static_cast<double>(step + 1)); };
+    const auto missing = [&](double beta, std::size_t i) { return 1 - std::pow(beta, static_cast<double>(step + 1 - missed[i])); };
     m = momentum() * m + share * g;
     v = 0.999 * v + 0.001 * squares(g);
-    return m.each([&](auto i, auto k, double first) { return first / missing(momentum()) / (std::sqrt(v[i][k] / missing(0.999)) + 1e-8); });
+    return m.each(
+        [&](auto i, auto k, double first) { return first / missing(momentum(), i) / (std::sqrt(v[i][k] / missing(0.999, i)) + 1e-8); });
   }
   static Matrix squares(const Matrix& m) {
     return m.each([](auto, auto, double v) { return v * v; });

@@ -3,6 +3,7 @@
 
 #include <numeric>
 
+#include "bench/train/algorithms/formula_asynchronous.h"
 #include "bench/train/algorithms/formula_codecs.h"
 #include "bench/train/algorithms/formula_federated.h"
 #include "bench/train/algorithms/formula_momentum.h"
@@ -261,6 +262,9 @@ inline const std::map<std::string, std::function<void(World&)>>& table() {
          all.past.push_back(all.update(all.gradient(all.x)));
          all.x = all.x + relayed(all, all.past, all.zeros());
        }},
+      {"ad_psgd", ad_psgd},
+      {"fedbuff", fedbuff},
+      {"streaming_diloco", streaming_diloco},
       {"scadles", scadles},
       {"scaffold", scaffold},
       {"skewscout", [](World& all) { skewscout(all, table()); }},

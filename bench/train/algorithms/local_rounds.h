@@ -1,17 +1,21 @@
-// Rounds of local training between two exact averages, with all workers in every round. Moments are never averaged, and momentum=reset
-// clears them after each round.
+// Rounds of local training between two exact averages. Moments are never averaged, and momentum=reset clears them after each round.
 //
 // With every=K a round has K steps, and all workers have the same weight p_i = 1/n.
 // With epochs=E a round is that of McMahan et al.: every worker makes E passes over its own shard, each ending with a short batch if
-// needed, and p_i is its share of all samples. The round lasts E epochs of the run. A worker's batches are spread evenly over those steps,
-// so it may take several in one step, or none. The training loss weights all samples equally, but divides by the nominal samples of the
-// steps, which may differ from those of a round by up to one step.
+// needed, and p_i is its share of all samples. The round has as many steps as E passes over a shard of the mean size. A worker's batches
+// are spread evenly over those steps, so it may take several in one step, or none. The training loss weights all samples equally. If all
+// workers take part, it divides by the nominal samples of the steps, which may differ from those of a round by up to one step.
 // With last=merge the short batch joins the one before it. With last=drop it is drawn with that one, but not trained on. A shard that is
 // smaller than a batch is always one batch.
+//
+// With fraction < 1 or --absence, a round has only some workers as members (participation.h), and the mean weighs them by p_i / sum p_j.
+// The others neither compute nor send, and keep their moments. They are evaluated with the common model. A round without members changes
+// nothing.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
+#include "bench/train/algorithms/participation.h"
 
 namespace skewbench::train {
 
@@ -20,6 +24,7 @@ inline std::vector<Parameter> round_parameters(const char* every, std::vector<Pa
   own.insert(own.begin(),
              {{"every", every, "1 ..", "steps between two averages"},
               {"epochs", "0", "0 ..", "local passes between two averages, which are then weighted by shard size; 0: use every"},
+              {"fraction", "1", "(0, 1]", "share of the workers that is sampled for a round, rounded, and at least one"},
               {"momentum", "keep", "keep | reset", "whether the local moments survive an average"},
               {"last", "auto", "auto | drop | merge",
                "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
@@ -40,8 +45,9 @@ class LocalRounds : public Algorithm {
       REQUIRE(ctx.feed().shard_size(i) != 1 || why_not_one_.empty(),
               "{}: worker {} has only one sample, but {}; use another --skew or --seed", spelling, i, why_not_one_);
     double total = 0;
-    for (int i = 0; i < ctx.workers(); ++i) total += weights.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
-    for (double& weight : weights) weight /= total;
+    for (int i = 0; i < ctx.workers(); ++i) total += shares_.emplace_back(epochs_ > 0 ? ctx.feed().shard_size(i) : 1);
+    for (double& share : shares_) share /= total;
+    if (is_partial) prepare_partial_rounds();
   }
 
   int64_t steps_since_average() const override { return since_average_; }
@@ -59,12 +65,15 @@ class LocalRounds : public Algorithm {
   }
 
   void step() override {
-    const bool ends_round = epochs_ > 0 ? train_by_epochs() : train_by_steps();
-    since_average_ = ends_round ? 0 : since_average_ + 1;
-    if (!ends_round) return;
+    move_to(ctx.step(), round_);
+    if (is_partial && since_average_ == 0) for_each_member([&](int i) { join_round(i); });
+    if (epochs_ > 0) for_each_member([&](int i) { train_by_epochs(i); });
+    else for_each_member([&](int i) { train_one_batch(i); }, /*in_parallel=*/true);
+    since_average_ = ctx.step() + 1 == round_.end ? 0 : since_average_ + 1;
+    if (since_average_ > 0 || round_.members.empty()) return;
     const T* model = end_round();
     if (start_) ctx.copy(model, start_, ctx.exchanged());
-    ctx.for_each_worker([&](int i) {
+    for_each_member([&](int i) {
       ctx.copy(model, ctx.x(i), ctx.exchanged());
       for (T* moment : {local_.momentum(i), local_.second_moment(i)})
         if (resets && moment) ctx.zero(moment, ctx.layout().size());
@@ -76,14 +85,52 @@ class LocalRounds : public Algorithm {
   virtual void local_step(int i, const sgd::Options& optimizer) {
     ctx.step_of(optimizer, ctx.x(i), ctx.gradient(), ctx.x(i), {local_.momentum(i)}, {local_.second_moment(i)});
   }
-  /// Collective. Returns the model with which all workers start the next round: ctx.exchanged() elements.
+  /// Collective. Returns the model with which the next round starts: ctx.exchanged() elements.
   virtual const T* end_round() = 0;
 
-  /// Collective. Returns sum_j p_j source(j), valid until the next call.
-  const T* mean(const Vectors<T>& source) { return mean_.of(source, weights); }
+  /// Calls action(i) for the local members of this round. See Context::for_each_worker_in_parallel() for the flag.
+  void for_each_member(const std::function<void(int)>& action, bool in_parallel = false) {
+    const std::vector<int>& all = round_.members;
+    const auto place = [&](int worker) { return static_cast<int>(std::ranges::lower_bound(all, worker) - all.begin()); };
+    device::take_turns(in_parallel ? ctx.memory() : Memory(), place(ctx.first()), place(ctx.last()),
+                       [&](int k) { action(all[static_cast<std::size_t>(k)]); });
+  }
 
-  /// Declares a vector that always holds the model at the start of the round. Call it at most once, in a constructor.
+  /// Returns sum_j p_j over the members.
+  double share_of_members() const {
+    if (!is_partial) return 1;
+    double sum = 0;
+    for (const int j : round_.members) sum += share(j);
+    return sum;
+  }
+
+  /// Collective. Returns the weighted mean of the members' vectors, valid until the next call.
+  const T* mean(const Vectors<T>& source) {
+    if (!is_partial) return mean_.of(source, shares_);
+    std::vector<double> weights;
+    const double total = share_of_members();
+    for (const int j : round_.members) weights.push_back(share(j) / total);
+    return mean_.among(round_.members, source, weights);
+  }
+
+  /// Collective. The same for a number. Among members it travels with the vectors: it costs its bytes up and down, but no time.
+  double mean_of_numbers(const std::function<double(int)>& number) {
+    std::vector<double> terms;
+    ctx.for_each_worker([&](int i) { terms.push_back(share(i) * number(i)); });
+    if (!is_partial) {
+      terms = ctx.all_gather(terms);
+    } else {
+      terms = ctx.collect([&](int i) { return terms[static_cast<std::size_t>(i - ctx.first())]; });
+      for_each_member([&](int i) { ctx.meter().ledger.to_all(i).payload += 2 * int64_t{sizeof(double)}; });
+    }
+    double sum = 0;
+    for (const int j : round_.members) sum += terms[static_cast<std::size_t>(j)];
+    return sum / share_of_members();
+  }
+
+  /// Returns a vector that always holds the model at the start of the round. Call it in a constructor.
   const T* remember_start() {
+    if (start_) return start_;
     start_ = ctx.shared_vector("round_start");
     ctx.copy(ctx.initial(), start_);
     return start_;
@@ -91,37 +138,79 @@ class LocalRounds : public Algorithm {
 
   Context<T>& ctx;
   const bool resets = ctx.parameters().word("momentum") == "reset";
-  std::vector<double> weights;  ///< p_i of all workers
+  const bool is_partial = ctx.parameters().number("fraction") < 1 || ctx.hyper().absence.any();
 
  private:
-  /// Trains every worker on one batch. Returns whether the round is over.
-  bool train_by_steps() {
-    ctx.for_each_worker_in_parallel([&](int i) {
-      ctx.train(i, ctx.x(i), ctx.gradient());
-      update(i, resets ? since_average_ : ctx.step());
+  double share(int worker) const { return shares_[static_cast<std::size_t>(worker)]; }
+
+  void prepare_partial_rounds() {
+    remember_start();
+    rounds_taken_ = ctx.state().declare_worker("rounds_taken", ScalarType::i64, 1, Location::host);
+    ctx.record("rounds", "rounds in which a worker has taken part", [this](int i) { return static_cast<double>(rounds_taken(i)); });
+    ctx.samples().count_with([this, round = Round{}](int64_t step) mutable {
+      move_to(step, round);
+      int64_t samples = 0;
+      for (const int i : round.members) samples += samples_before(i, round, step + 1) - samples_before(i, round, step);
+      return samples;
     });
-    return (ctx.step() + 1) % ctx.parameters().count("every") == 0;
+    ctx.complete_models = [this] {
+      ctx.for_each_worker([&](int i) {
+        if (!round_.has(i)) ctx.copy(start_, ctx.x(i), ctx.exchanged());
+      });
+    };
+  }
+  int64_t& rounds_taken(int i) { return ctx.state().template worker<int64_t>(rounds_taken_, i)[0]; }
+
+  void join_round(int i) {
+    ctx.copy(start_, ctx.x(i), ctx.exchanged());
+    ++rounds_taken(i);
   }
 
-  /// Trains every worker on the batches that fall into this step. Returns whether the round is over.
-  bool train_by_epochs() {
-    const double length = std::max(1.0, ctx.steps_in(static_cast<double>(epochs_)));
-    const int64_t begin = ctx.step() - since_average_, round = std::llround(static_cast<double>(begin) / length);
-    const int64_t steps = std::llround(static_cast<double>(round + 1) * length) - begin, batch = ctx.hyper().batch;
-    ctx.for_each_worker([&](int i) {
-      const int64_t shard = ctx.feed().shard_size(i), per_pass = (shard + batch - 1) / batch - joins_last_batch(shard);
-      const int64_t batches = epochs_ * per_pass;
-      for (int64_t k = batches * since_average_ / steps; k < batches * (since_average_ + 1) / steps; ++k) {
-        const bool ends_pass = (k + 1) % per_pass == 0;
-        const int64_t count = ends_pass ? shard - (per_pass - 1) * batch : batch;
-        Batch samples = ctx.draw(i, count);
-        if (last_ == "drop") samples.count = std::min(count, batch);
-        const double loss = ctx.loss_and_gradient(i, ctx.x(i), samples, ctx.gradient());
-        ctx.record_loss_of_part(i, loss, count);
-        update(i, resets ? k : round * batches + k);
-      }
-    });
-    return since_average_ + 1 == steps;
+  /// Makes `round` the one that contains the step.
+  void move_to(int64_t step, Round& round) const {
+    const int64_t every = ctx.parameters().count("every");  // skewscout may change it in any step
+    const double length = std::max(1.0, epochs_ > 0 ? ctx.samples().full_steps_in(static_cast<double>(epochs_)) : every);
+    const auto begin_of = [&](int64_t number) { return std::llround(static_cast<double>(number) * length); };
+    auto number = static_cast<int64_t>(static_cast<double>(step) / length);
+    while (begin_of(number + 1) <= step) ++number;
+    if (begin_of(number) == round.begin && begin_of(number + 1) == round.end) return;
+    round = {number, begin_of(number), begin_of(number + 1)};
+    round.members = sample_members(round, ctx.workers(), wanted_, ctx.hyper().absence, ctx.hyper().seed);
+  }
+
+  void train_one_batch(int i) {
+    const int64_t earlier = resets ? since_average_ : ctx.updates_so_far(i);
+    ctx.train(i, ctx.x(i), ctx.gradient());
+    update(i, earlier);
+  }
+
+  /// Trains a worker on the batches that fall into this step.
+  void train_by_epochs(int i) {
+    const int64_t earlier_rounds = is_partial ? rounds_taken(i) - 1 : round_.number;
+    for (int64_t k = batches_before(i, round_, ctx.step()); k < batches_before(i, round_, ctx.step() + 1); ++k) {
+      const int64_t count = samples_in_batches(i, k + 1) - samples_in_batches(i, k);
+      Batch samples = ctx.draw(i, count);
+      if (last_ == "drop") samples.count = std::min(count, ctx.hyper().batch);
+      const double loss = ctx.loss_and_gradient(i, ctx.x(i), samples, ctx.gradient());
+      ctx.record_loss_of_part(i, loss, count);
+      update(i, resets ? k : earlier_rounds * epochs_ * batches_per_pass(i) + k);
+    }
+  }
+
+  /// Returns the batches that a member draws in a round by epochs, before one of its steps.
+  int64_t batches_before(int i, const Round& round, int64_t step) const {
+    return epochs_ * batches_per_pass(i) * (step - round.begin) / (round.end - round.begin);
+  }
+  int64_t samples_before(int i, const Round& round, int64_t step) const {
+    return epochs_ > 0 ? samples_in_batches(i, batches_before(i, round, step)) : (step - round.begin) * ctx.hyper().batch;
+  }
+  int64_t samples_in_batches(int i, int64_t batches) const {
+    const int64_t per_pass = batches_per_pass(i);
+    return batches / per_pass * ctx.feed().shard_size(i) + batches % per_pass * ctx.hyper().batch;
+  }
+  int64_t batches_per_pass(int i) const {
+    const int64_t shard = ctx.feed().shard_size(i);
+    return ceil_div(shard, ctx.hyper().batch) - joins_last_batch(shard);
   }
 
   /// Returns whether a pass over `shard` samples draws its short last batch together with the one before.
@@ -139,11 +228,15 @@ class LocalRounds : public Algorithm {
   }
 
   const int64_t epochs_ = ctx.parameters().count("epochs");
+  const int wanted_ = std::max(1, static_cast<int>(std::lround(ctx.parameters().number("fraction") * ctx.workers())));
   const std::string last_ = ctx.parameters().word("last"), why_not_one_ = ctx.task().why_no_batch_of_one();
+  std::vector<double> shares_;  // p_i of all workers
   LocalStep<T> local_{ctx};
   MeanOfAll<T> mean_{ctx};
   int64_t& since_average_ = ctx.template shared_record<int64_t>("steps_since_average")[0];
+  Round round_;  // of the current step; it follows from the step, so it is no state
   T* start_ = nullptr;
+  int rounds_taken_ = -1;  // state handle
 };
 
 }  // namespace skewbench::train

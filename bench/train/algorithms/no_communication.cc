@@ -22,6 +22,7 @@ const Registered<NoCommunication> no_communication{{.name = "no_communication",
                                                     .runs_on = no_edges,
                                                     .tested_on = "none",
                                                     .rejects = {{"running-stats=mixed", "it exchanges nothing"}},
+                                                    .tolerates_absence = true,
                                                     .has_own_weights = true}};
 
 }  // namespace skewbench::train

@@ -30,8 +30,9 @@ struct QgDsgdmN : Algorithm {
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), averaged = ctx.vectors("averaged", Keep::scratch);
 
   void step() override {
-    gossip.average([&](int i) { is_adam ? take_adam(i) : local.take(i, half(i), /*keep_momentum=*/true); }, {{half, averaged}});
+    gossip.average([&](int i) { take(i); }, {{half, averaged}});
     ctx.for_each_worker([&](int i) {
+      if (ctx.is_absent(i)) return;
       T *x = ctx.x(i), *momentum = local.momentum(i);
       const double length = is_adam ? ctx.distance(x, averaged(i)) : 0;
       ctx.combine_parameters({{1, x}, {-1, averaged(i)}}, x);  // rounded once
@@ -41,8 +42,9 @@ struct QgDsgdmN : Algorithm {
     });
   }
 
-  void take_adam(int i) {
-    sgd::Options adam = ctx.optimizer();
+  void take(int i) {
+    if (!is_adam || ctx.is_absent(i)) return local.take(i, half(i), /*keep_momentum=*/true);
+    sgd::Options adam = ctx.optimizer_of(i);
     adam.dampened = has_local_first;
     ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
@@ -66,6 +68,7 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
                     {"adam", "published", "published | local_first",
                      "with --optimizer adam: the paper's variant (per its author), or the code's later default with a local first moment"}},
      .before_mixing = "half_step",
-     .tolerates_message_loss = true}};
+     .tolerates_message_loss = true,
+     .tolerates_absence = true}};
 
 }  // namespace skewbench::train

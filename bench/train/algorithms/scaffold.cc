@@ -2,6 +2,7 @@
 //   x_i = x_i - lr (g_i - c_i + c)                   in every local step
 //   c_i = c_i - c + (z - x_i) / sum lr               after the round; equal to sum lr g_i / sum lr
 //   c = sum_j p_j c_j,  z = x_i = sum_j p_j x_j      two all-reduces
+// If only some workers take part, they send the changes of their c_i, so that c remains the mean over all workers.
 // Karimireddy et al., ICML 2020, option II with a global rate of 1. The paper has plain SGD, for which these two forms are the same:
 //   corrects=gradient   the optimiser gets g_i - c_i + c, and c_i is the mean gradient. The optimum is a fixed point with any momentum.
 //   corrects=step       x_i = sgd_step(x_i) - lr (c - c_i), and c_i is the optimiser's mean direction. This follows NIID-Bench, which
@@ -33,14 +34,21 @@ struct Scaffold : LocalRounds<T> {
   }
 
   const T* end_round() override {
-    ctx.for_each_worker([&](int i) {
-      const double sum = std::exchange(rate_sum(i), 0.0);
-      if (corrects_step) ctx.combine_parameters({{1, start}, {-1, ctx.x(i)}, {sum, control(i)}, {-sum, mean_control}}, moved(i));
-      if (sum > 1e-30) ctx.combine_parameters({{1 / sum, moved(i)}}, control(i));  // a round at a rate of 0 keeps c_i
-      ctx.zero(moved(i), ctx.layout().size());
-    });
-    ctx.copy(this->mean(control), mean_control, ctx.exchanged());
+    this->for_each_member([&](int i) { update_control(i); });
+    if (this->is_partial) ctx.combine_parameters({{1, mean_control}, {this->share_of_members(), this->mean(moved)}}, mean_control);
+    else ctx.copy(this->mean(control), mean_control, ctx.exchanged());
+    this->for_each_member([&](int i) { ctx.zero(moved(i), ctx.layout().size()); });
     return this->mean(ctx.x);
+  }
+
+  /// If only some workers take part, it leaves the change of c_i in moved(i).
+  void update_control(int i) {
+    const double sum = std::exchange(rate_sum(i), 0.0);
+    T* const before = ctx.gradient();
+    if (this->is_partial) ctx.copy(control(i), before);
+    if (corrects_step) ctx.combine_parameters({{1, start}, {-1, ctx.x(i)}, {sum, control(i)}, {-sum, mean_control}}, moved(i));
+    if (sum > 1e-30) ctx.combine_parameters({{1 / sum, moved(i)}}, control(i));  // a round at a rate of 0 keeps c_i
+    if (this->is_partial) ctx.combine_parameters({{1, control(i)}, {-1, before}}, moved(i));
   }
 };
 
@@ -51,6 +59,7 @@ const Registered<Scaffold> scaffold{
      .tested_on = "complete",
      .parameters =
          round_parameters("50", {{"corrects", "gradient", "gradient | step", "correct before the optimiser, or after it like NIID-Bench"}}),
+     .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true}};
 

@@ -95,6 +95,11 @@ void one_graph(const topology::Topology& topology) {
   REQUIRE(topology.period == 1, "it needs fixed neighbours, but they change on {}", topology.name);
 }
 
+void one_undirected_graph(const topology::Topology& topology) {
+  one_graph(topology);
+  REQUIRE(topology.graph(0).is_symmetric(), "it needs edges in both directions, which {} lacks", topology.name);
+}
+
 void complete_graph(const topology::Topology& topology) {
   const bool is_complete = topology.lanes == 1 && topology.period == 1 && topology.graph(0).is_complete();
   REQUIRE(is_complete, "it needs a complete graph, which {} is not", topology.name);

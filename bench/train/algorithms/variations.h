@@ -17,12 +17,18 @@ inline std::vector<std::string> algorithm_names() {
   return names;
 }
 
+/// Returns the algorithm with its defaults, or with other values if its models would not move in three steps.
+inline std::string for_three_steps(const std::string& name) { return name == "fedbuff" ? "fedbuff:every=2,buffer=2" : name; }
+
 /// Lists an algorithm or codec with its defaults, with every other keyword, and with a second value of each number. Counts are made small,
 /// so that periodic events occur in a short test. A count that is off by default is tested separately.
 template <class Entry>
 std::vector<std::string> variations(const Entry& entry) {
-  const auto small = [](const Parameter& count) { return std::string(count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2"); };
-  std::vector<std::string> all = {entry.name};
+  const auto small = [&](const Parameter& count) -> std::string {
+    if (entry.name == "streaming_diloco" && count.name == "every") return "8";  // each fragment needs more steps than the delay
+    return count.range == "32 .." ? "32" : count.standard == "2" ? "3" : "2";
+  };
+  std::vector<std::string> all = {for_three_steps(entry.name)};
   std::string counts;
   for (const Parameter& parameter : entry.parameters)
     if (parameter.range.ends_with("..") && parse_integer(parameter.standard, parameter.name) > 2)
@@ -34,8 +40,9 @@ std::vector<std::string> variations(const Entry& entry) {
     const std::vector<std::string> words = choices_of(parameter);
     for (const std::string& word : words) add(parameter, word, counts);
     if (!words.empty()) continue;
-    if (parameter.range.ends_with("..")) add(parameter, small(parameter));
-    else add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
+    if (!parameter.range.ends_with("..")) add(parameter, parameter.standard == "0.5" ? "0.25" : "0.5", counts);
+    else if (all.front() == entry.name) add(parameter, small(parameter));
+    else if (counts.find(parameter.name) == counts.npos) add(parameter, small(parameter), counts);
   }
   return all;
 }

@@ -60,7 +60,8 @@ class CheckpointTest : public testing::Test {
 TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
   for (const AlgorithmEntry& entry : algorithm_table()) {
     std::vector<Tried> cases = cases_to_try(entry);
-    cases.push_back({entry.name, "/stream=uniform:8:40"});
+    cases.push_back({for_three_steps(entry.name), entry.is_asynchronous ? "/network=edge" : "/stream=uniform:8:40"});
+    if (entry.tolerates_absence) cases.push_back({variations(entry).back(), "/epochs=9steps/absence=random:4:2"});
     for (const auto& [algorithm, options] : cases) {
       const Settings settings = check_options(from_case_string(
           fmt::format("train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",

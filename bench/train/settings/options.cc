@@ -35,6 +35,9 @@ const std::vector<OptionGroup>& case_options() {
         {"codec", "none", "Message compression, for algorithms that support it."},
         {"as-published", "false", "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0", "Probability of losing a message, determined by seed, edge and round. Each algorithm has its own rule for this."},
+        {"absence", "none",
+         "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) | file:PATH (a CSV "
+         "with the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
          "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is nccl). library does not "
          "give the same bits on other rank counts, and the result carries a warning."},
@@ -63,7 +66,7 @@ const std::vector<OptionGroup>& case_options() {
          "Arithmetic of convolutions and linear layers: fp32. On cuda also, with tensor cores, tf32 (11-bit operands) | 3xtf32 (three tf32 "
          "products, close to fp32; not for cuDNN or --task)."}}},
       {"Evaluation",
-       {{"eval-every", "1", "Epochs between evaluations. May be a fraction, or steps: 50steps."},
+       {{"eval-every", "1", "Epochs between evaluations. May be a fraction, steps (50steps) or virtual seconds (30s)."},
         {"eval-samples", "2000", "Size of the class-balanced test subset for intermediate evaluations."},
         {"eval-full", "1", "Number of evaluations at the end that use the whole test set. May be 0."},
         {"eval-workers", "64", "Maximum number of workers to evaluate. Larger runs evaluate a fixed sample."},

@@ -142,6 +142,27 @@ bool reduces_by_library(const Options& options, const ChosenAlgorithm& algorithm
   return true;
 }
 
+/// Checks and stores who takes part: --absence, and the `fraction` of a federated algorithm.
+void read_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
+  const auto has_rounds = [](const AlgorithmEntry& entry) {
+    return std::ranges::count(entry.parameters, "fraction", &Parameter::name) > 0;
+  };
+  const std::string &absence = settings.options.text("absence"), &located = settings.located.at("absence");
+  const bool samples = has_rounds(algorithm.below ? *algorithm.below : algorithm.entry) && algorithm.parameters.number("fraction") < 1;
+  REQUIRE(!samples || !algorithm.below, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
+          algorithm.parameters.spelling());
+  settings.has_partial_rounds = has_rounds(algorithm.entry) && (samples || absence != "none");
+  REQUIRE(!settings.has_partial_rounds || settings.options.text("all-reduce") != "library",
+          "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
+  if (absence == "none") return;
+  REQUIRE(algorithm.entry.tolerates_absence, "--absence {}: {} has no rule for absent workers; these algorithms have one: {}", absence,
+          algorithm.entry.name, algorithms_with(&AlgorithmEntry::tolerates_absence));
+  for (const topology::Graph& graph : settings.topology.graphs)
+    REQUIRE(graph.is_complete() || graph.is_symmetric(), "--absence {} keeps the mean model only on undirected graphs, which {} is not",
+            absence, settings.topology.name);
+  if (!located.empty()) settings.hyper.absence = Absence(located, settings.workers, settings.hyper.seed);
+}
+
 /// Returns the machines and links of the virtual clock.
 exchange::Speeds read_speeds(const Settings& settings, const ChosenAlgorithm& algorithm) {
   const Options &options = settings.options, standard;
@@ -155,6 +176,12 @@ exchange::Speeds read_speeds(const Settings& settings, const ChosenAlgorithm& al
   REQUIRE(options.text("mean-route") == standard.text("mean-route") || takes_exact_means(settings),
           "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
           settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
+  if (settings.has_partial_rounds) {
+    using Kind = topology::Route::Kind;
+    REQUIRE(speeds.route.kind == Kind::fastest || speeds.route.kind == Kind::hub,
+            "--mean-route {} needs all workers in every round; rounds of some go through a hub", options.text("mean-route"));
+    speeds.route.kind = Kind::hub;
+  }
   const std::string &name = options.text("network"), &located = settings.located.at("network");
   if (name == "none") return speeds;
   for (const char* option : {"latency", "bandwidth"})
@@ -179,7 +206,15 @@ void check_own_test_samples(const Options& options, const Settings& settings) {
 
 /// Checks and stores the options that say when and how the models are evaluated.
 void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
-  settings.eval_every = positive_duration(options, "eval-every");
+  if (const std::string& every = options.text("eval-every"); every.ends_with('s') && !every.ends_with("steps")) {
+    settings.eval_seconds = parse_number(every.substr(0, every.size() - 1), "the seconds of --eval-every");
+    REQUIRE(*settings.eval_seconds > 0, "--eval-every must be positive, not {}", every);
+    REQUIRE(options.integer("eval-full") <= 1,
+            "--eval-full {} needs to know the last evaluations in advance, which --eval-every {} does not; use 0 or 1",
+            options.text("eval-full"), every);
+  } else {
+    settings.eval_every = positive_duration(options, "eval-every");
+  }
   settings.eval_samples = positive(options, "eval-samples", int64_t{1} << 40);
   settings.eval_full = options.integer("eval-full");
   REQUIRE(settings.eval_full >= 0, "--eval-full must be at least 0, not {}", settings.eval_full);
@@ -292,7 +327,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
 
   REQUIRE(!std::filesystem::is_regular_file(data), "--data {} is a file, not a folder; pass a file to its option as file:PATH", data);
   std::map<std::string, std::string> located;
-  for (const char* name : {"dataset", "topology", "skew", "init", "network"}) {
+  for (const char* name : {"dataset", "topology", "skew", "init", "network", "absence"}) {
     partitions::NamedValue value = partitions::name_by_content(options.text(name), data, is_only_named);
     options.set(name, value.name);
     located[name] = std::move(value.located);
@@ -402,6 +437,7 @@ Settings check_options(Options options, const std::string& data, bool is_only_na
   REQUIRE(settings.drop == 0 || algorithm.entry.tolerates_message_loss,
           "--drop {}: {} has no rule for lost messages; these algorithms have one: {}", options.text("drop"), algorithm.entry.name,
           algorithms_with(&AlgorithmEntry::tolerates_message_loss));
+  read_participation(algorithm, settings);
   settings.speeds = read_speeds(settings, algorithm);
   if (options.text("stream") != "none") settings.stream = parse_stream(options.text("stream"), workers, settings.hyper.seed);
   settings.trajectory = options.flag("trajectory");

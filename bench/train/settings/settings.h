@@ -22,7 +22,7 @@ struct Settings {
   std::string case_string;
   std::string data;                            ///< the folder of --data, or empty
   std::string variant{};                       ///< distinguishes runs of one case, such as "ranks=4,mpi=tcp"; may be empty
-  std::map<std::string, std::string> located;  ///< `dataset`, `topology`, `skew` and `init`, with file paths
+  std::map<std::string, std::string> located;  ///< the options that may name a file, with its path
   std::optional<PythonFile> task{};            ///< --task, with the path of its file
   std::optional<PythonFile> algorithm_file{};  ///< --algorithm FILE.py, likewise
   std::string initial_model{};                 ///< the path of --init file:PATH, or empty
@@ -36,9 +36,11 @@ struct Settings {
   bool on_device = false;
   device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
-  std::optional<double> stop_at{};  ///< suboptimality at which the run ends early
-  std::string evaluated = "x";      ///< name of the vectors in the state that are evaluated
-  int64_t eval_gossip = 0;          ///< rounds of averaging after the last step
+  std::optional<double> eval_seconds{};  ///< --eval-every in virtual seconds, which then replaces eval_every
+  bool has_partial_rounds = false;       ///< a federated algorithm that samples its workers, or leaves absent ones out
+  std::optional<double> stop_at{};       ///< suboptimality at which the run ends early
+  std::string evaluated = "x";           ///< name of the vectors in the state that are evaluated
+  int64_t eval_gossip = 0;               ///< rounds of averaging after the last step
   int64_t eval_samples = 2000, eval_full = 1;
   int eval_workers = 64;
   bool eval_own = false;
