@@ -254,8 +254,9 @@ def _driver_options(stated: dict) -> dict:
         options["skew"] = f"file:{_split_file(options)}"
     if str(options.get("topology")).partition(":")[0] == "stl_fw":
         options["topology"] = f"file:{_stl_fw_file(options)}"
-    if str(options.get("network")).endswith(".csv"):
-        options["network"] = "file:" + options["network"].removeprefix("file:")
+    for name in ("network", "absence"):
+        if str(options.get(name)).endswith(".csv"):
+            options[name] = "file:" + options[name].removeprefix("file:")
     for name in DATA_FILES:
         kind, _, file = str(options.get(name)).partition(":")
         if kind == "file" and Path.cwd() != paths.WORK and os.path.isfile(file):  # cases start in WORK

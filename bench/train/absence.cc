@@ -28,7 +28,7 @@ Absence::Absence(const std::string& text, int workers, uint64_t seed) : seed_(se
     read_file(typed.argument);
     return;
   }
-  REQUIRE(typed.name == "random" && lengths.has_argument, "--absence must be none, random:ON:OFF or file:PATH, not '{}'", text);
+  REQUIRE(typed.name == "random" && lengths.has_argument, "--absence must be none, random:ON:OFF or FILE.csv, not '{}'", text);
   const double online = parse_number(lengths.name, "the mean steps online of --absence");
   const double offline = parse_number(lengths.argument, "the mean steps offline of --absence");
   REQUIRE(std::min(online, offline) >= 1 && std::max(online, offline) <= 1e9, "--absence {}: both means must be from 1 to 1e9 steps", text);

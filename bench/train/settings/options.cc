@@ -36,8 +36,8 @@ const std::vector<OptionGroup>& case_options() {
         {"as-published", "false", "Allow a published codec with which training can diverge. The result carries a warning."},
         {"drop", "0", "Probability of losing a message, determined by seed, edge and round. Each algorithm has its own rule for this."},
         {"absence", "none",
-         "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) | file:PATH (a CSV "
-         "with the columns worker,from,until)."},
+         "Steps in which workers are offline: none | random:ON:OFF (seeded intervals with these mean numbers of steps) | FILE.csv (with "
+         "the columns worker,from,until)."},
         {"all-reduce", "fixed_order",
          "Summation of an all-reduce: fixed_order | library (MPI_Allreduce, or ncclAllReduce if the transport is nccl). library does not "
          "give the same bits on other rank counts, and the result carries a warning."},
@@ -119,7 +119,8 @@ void Options::set(const std::string& name, const std::string& value) {
     fail_unknown("option", name, known);
   }
   const auto task = name == "model" || name == "algorithm" ? parse_python_file(value) : std::nullopt;
-  at->second = task ? task->text() : partitions::one_spelling(name == "network" ? topology::with_file_prefix(value) : value);
+  at->second =
+      task ? task->text() : partitions::one_spelling(name == "network" || name == "absence" ? topology::with_file_prefix(value) : value);
 }
 
 }  // namespace skewbench::train

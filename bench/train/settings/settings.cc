@@ -207,7 +207,7 @@ void check_own_test_samples(const Options& options, const Settings& settings) {
 /// Checks and stores the options that say when and how the models are evaluated.
 void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Settings& settings) {
   if (const std::string& every = options.text("eval-every"); every.ends_with('s') && !every.ends_with("steps")) {
-    settings.eval_seconds = parse_number(every.substr(0, every.size() - 1), "the seconds of --eval-every");
+    settings.eval_seconds = parse_quantity(every, "--eval-every", std::array{Unit{"s", 1}});
     REQUIRE(*settings.eval_seconds > 0, "--eval-every must be positive, not {}", every);
     REQUIRE(options.integer("eval-full") <= 1,
             "--eval-full {} needs to know the last evaluations in advance, which --eval-every {} does not; use 0 or 1",
