@@ -331,7 +331,7 @@ def participation(curve: Curve) -> Drawing | None:
     caption = f"After {run.rows['epoch'][-1]:.3g} epochs. Dashed lines: an equal share"
     if STALENESS in run.recorded:
         shown.append(("mean staleness", "worker", run.recorded[STALENESS][-1], run.recorded_means()[STALENESS][-1]))
-        caption += "; the mean staleness of all updates"
+        caption += "; the mean staleness, weighted by the shares"
     if np.isfinite(run.accuracy_percent("worst_class")[-1]):
         by_class, overall = 100 * run.accuracy_by_class[-1], run.accuracy_percent("average")[-1]
         shown.append(("averaged model's accuracy (%)", "class", by_class, overall))

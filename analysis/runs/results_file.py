@@ -206,12 +206,12 @@ class Run:
     def recorded_means(self) -> dict[str, np.ndarray]:
         """Each of `recorded` as [E], the mean over the workers. Workers that were not scored are left out.
 
-        The staleness is the mean over the updates instead.
+        The staleness is weighted by the shares of the workers that have delivered an update.
         """
         means = {name: values.mean(axis=1) for name, values in self.recorded.items()}
         if SHARE in self.recorded and STALENESS in self.recorded:
-            weights = np.where(self.recorded[SHARE] > 0, self.recorded[SHARE], 0)
-            staleness = np.where(weights > 0, self.recorded[STALENESS], 0)
+            weights = np.where(np.isnan(self.recorded[STALENESS]), 0, self.recorded[SHARE])
+            staleness = np.nan_to_num(self.recorded[STALENESS])
             with np.errstate(invalid="ignore"):  # NaN before the first update
                 means[STALENESS] = (weights * staleness).sum(axis=1) / weights.sum(axis=1)
         for name in self.metric_names:

@@ -52,13 +52,13 @@ def test_seeds_and_workers_have_their_own_bars(runs):
 
 
 def test_participation_shows_shares_staleness_and_classes(runs):
-    recorded = {"share_of_updates": ("", [[NAN] * 3, [0, 0.25, 0.75]]), "staleness": ("", [[NAN] * 3, [NAN, 10, 2]])}
+    recorded = {"share_of_updates": ("", [[NAN] * 3, [0.2, 0.2, 0.6]]), "staleness": ("", [[NAN] * 3, [NAN, 10, 2]])}
     by_class = [[0.1] * 10, [NAN, 0.2] + [0.9] * 8]
     runs.write([[0.1], [0.6]], {"workers": "3"}, recorded=recorded, by_class=by_class)
     drawings = dict(figures._drawings(runs.grid()))
     assert "recorded_1" not in drawings
     panels = drawings["participation_1"].figure.axes
-    assert [[bar.get_height() for bar in panel.patches] for panel in panels] == [[0, 25, 75], [10, 2], [20] + [90] * 8]
+    assert [[bar.get_height() for bar in panel.patches] for panel in panels] == [[20, 20, 60], [10, 2], [20] + [90] * 8]
     assert [panel.lines[-1].get_ydata()[0] for panel in panels] == pytest.approx([100 / 3, 4, 60])
     assert [list(panel.lines[0].get_xdata()) for panel in panels[1:]] == [[0], [0]], "crosses"
 

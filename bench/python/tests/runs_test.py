@@ -242,6 +242,7 @@ def test_no_process_outlives_the_caller(folder, number):
     assert processes_in(folder) == []
 
 
+@pytest.mark.full
 def test_labels_that_are_not_the_targets_give_no_accuracy_by_class(tmp_path):
     samples = [(torch.zeros(1), int(i % 8 == 0)) for i in range(16)]
     sites = {"labels": [0, 1] * 8, "test_labels": [0, 1] * 8}

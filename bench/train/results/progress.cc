@@ -97,10 +97,13 @@ void Progress::participation(const RunDescription& run, const EvaluationRow& row
   const std::vector<double> shares = recorded_in(run, row, "share_of_updates"), staleness = recorded_in(run, row, "staleness");
   if (shares.empty()) return;
   std::string line = fmt::format("shares {:.3g} to {:.3g} %", 100 * std::ranges::min(shares), 100 * std::ranges::max(shares));
-  double mean = 0;
-  for (std::size_t i = 0; i < staleness.size(); ++i)
-    if (shares[i] > 0) mean += shares[i] * staleness[i];
-  if (!staleness.empty()) line += fmt::format("  staleness {:.1f}", mean);
+  double sum = 0, weight = 0;
+  for (std::size_t i = 0; i < staleness.size(); ++i) {
+    if (std::isnan(staleness[i])) continue;  // it may have trained, but has delivered no update yet
+    sum += shares[i] * staleness[i];
+    weight += shares[i];
+  }
+  if (weight > 0) line += fmt::format("  staleness {:.1f}", sum / weight);
   headline(line + worst_and_best_class(row.accuracy_by_class));
 }
 

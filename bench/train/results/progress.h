@@ -18,7 +18,7 @@ class Progress {
   void step(int64_t step, double seconds);  ///< at most five updates a second
   /// Prints one line with loss, accuracy [min max], average, the text `metrics`, consensus, time and samples/s.
   void evaluation(const EvaluationRow& row, const std::string& metrics = "");
-  /// Prints the range of the workers' shares of the updates, the mean staleness of an update, and the worst and the best class. It prints
+  /// Prints the range of the workers' shares of the updates, their staleness weighted by these, and the worst and the best class. It prints
   /// nothing for a run that records no shares.
   void participation(const RunDescription& run, const EvaluationRow& row);
 

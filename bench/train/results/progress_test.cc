@@ -67,12 +67,12 @@ TEST(Progress, ARunWithSharesEndsWithOneLine) {
   const auto line = [&] { return logged(true, [&](Progress& progress) { progress.participation(run, row); }); };
   EXPECT_EQ(line(), "");
   run.recorded = {{"share_of_updates", ""}};
-  row.recorded = {{0, 0.25, 0.75}};
-  EXPECT_EQ(line(), "shares 0 to 75 %\n");
+  row.recorded = {{0.2, 0.2, 0.6}};
+  EXPECT_EQ(line(), "shares 20 to 60 %\n");
   run.recorded.emplace_back("staleness", "");
   row.recorded.push_back({kNan, 10, 2});
   row.accuracy_by_class = {kNan, 0.97, 0.412, 0.5};
-  EXPECT_EQ(line(), "shares 0 to 75 %  staleness 4.0  worst class 2: 41.2 %  best 1: 97.0 %\n");
+  EXPECT_EQ(line(), "shares 20 to 60 %  staleness 4.0  worst class 2: 41.2 %  best 1: 97.0 %\n");
 }
 
 TEST(Progress, AnEvaluationIsOneLine) {
