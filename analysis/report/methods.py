@@ -7,6 +7,7 @@ from collections import Counter
 from skewbench.analysis.report.result_table import Grid, Row
 
 NAMES = {
+    "ad_psgd": "AD-PSGD",
     "all_reduce_sgd": "All-reduce",
     "central_sgd": "Parameter server",
     "choco": "CHOCO-SGD",
@@ -18,6 +19,7 @@ NAMES = {
     "diloco": "DiLoCo",
     "dpa": "DPA",
     "fedavg": "FedAvg",
+    "fedbuff": "FedBuff",
     "gaia": "Gaia",
     "gradient_tracking": "Gradient tracking",
     "no_communication": "No communication",
@@ -31,6 +33,7 @@ NAMES = {
     "skewscout": "SkewScout",
     "slowmo": "SlowMo",
     "splitnn": "SplitNN",
+    "streaming_diloco": "Streaming DiLoCo",
 }
 
 

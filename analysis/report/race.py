@@ -28,14 +28,17 @@ def entrant_name(options: dict) -> str:
 
 
 def counted(run: Run) -> np.ndarray:
-    """Returns the indices of the evaluations that count: the first, and those after new communication.
+    """Returns the indices of the evaluations that count: the first, and those of a new model after new communication.
 
-    Between two averages, the workers of FedAvg drift apart. If a run sends nothing, all evaluations count.
+    Between two averages, the workers of FedAvg drift apart. While its buffer fills, FedBuff keeps its model. If a run
+    sends nothing, all evaluations count.
     """
     sent = run.payload_per_worker()
     if not sent.any():
         return np.arange(run.evaluations)
-    return np.flatnonzero(np.diff(sent, prepend=-1) > 0)
+    has_sent = np.diff(sent, prepend=-1) > 0
+    has_changed = np.diff(run.rows["loss_of_average"], prepend=math.nan) != 0
+    return np.flatnonzero(has_sent & has_changed)
 
 
 def arrival(run: Run, target: float) -> int | None:
@@ -159,7 +162,9 @@ def overview(races: dict[str, list[Entrant]], title: str) -> layout.Block:
             else:
                 mark = "→ " if time == winning_time else ""
             cells.append(mark + _seconds_text(time))
-        rows.append([entrant.name, f"{entrant.arrivals} of {len(entrant.runs)}", *cells])
+        arrivals = [entrant.arrivals for entrant in on_networks]  # they differ for an asynchronous method
+        ends = dict.fromkeys([str(min(arrivals)), str(max(arrivals))])
+        rows.append([entrant.name, f"{'-'.join(ends)} of {len(entrant.runs)}", *cells])
     notes = ["seconds of the median seed; → marks the winner"]
     if any(undecided(entrants) for entrants in races.values()):
         notes.append("?: its runs ended before the winner arrived, so a longer run might win")

@@ -13,7 +13,7 @@ def run_of(accuracy, period=1, diverged=False):
     index = np.arange(len(accuracy))
     return SimpleNamespace(
         evaluations=len(accuracy),
-        rows={"step": 10 * index},
+        rows={"step": 10 * index, "loss_of_average": -1.0 * index},
         diverged=diverged,
         accuracy_percent=lambda: np.array(accuracy, float),
         payload_per_worker=lambda: 1000.0 * (index // period),
@@ -36,6 +36,17 @@ def test_a_lucky_evaluation_is_no_arrival():
 def test_only_evaluations_after_communication_count():
     assert race.arrival(run_of([10, 85, 70, 85, 81, 40, 81, 40, 81], period=2), 80) == 4
     assert race.arrival(run_of([10, 81, 81, 81], period=100), 80) == 1  # it never sends
+
+
+def test_a_model_that_has_not_changed_counts_once():
+    run = run_of([10, 81, 81, 81, 70, 82, 83, 84])
+    run.rows["loss_of_average"][1:4] = 0.5
+    assert race.arrival(run, 80) == 5
+
+
+def test_the_overview_counts_arrivals_on_every_network():
+    races = {"a": [entrant("asynchronous", 1, EARLY, NEVER, NEVER)], "b": [entrant("asynchronous", 1, *[EARLY] * 3)]}
+    assert race.overview(races, "").rows == [["asynchronous", "1-3 of 3", "missed", "→ 1.0"]]
 
 
 def test_the_table_ranks_by_the_median_seed_and_shows_every_miss():

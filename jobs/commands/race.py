@@ -37,7 +37,7 @@ NOT_TO_SET = ("network", "latency", "bandwidth", "skew", "algorithm", "topology"
 @click.option(
     "--algorithm", multiple=True, metavar="FILE.py[:KEY=VALUE,...]", help="Enter your own, or a built-in one."
 )
-@click.option("--topology", metavar="GRAPH", help="The graph of --algorithm. [ring, along a short tour]")
+@click.option("--topology", metavar="GRAPH", help="The graph of --algorithm. [its own in race.toml, or a ring]")
 @click.option("--model", metavar="NAME", help="Train all entrants with another model. [mlp]")
 @click.option("--task", metavar="FILE.py[:KEY=VALUE,...]", help="Train all entrants with your PyTorch task.")
 @click.option(
@@ -69,16 +69,19 @@ def command(
 
     \b
         skewbench race --network regions --skew dirichlet:0.01
+        skewbench race --network edge --algorithm ad_psgd --algorithm fedbuff
 
     Stored runs of an MLP on 16 workers are timed on the virtual clock, without training. Whatever is not stored is
-    tuned and trained, after an estimate of the time. results/summaries/race.md has the rules.
+    tuned and trained, after an estimate of the time. Asynchronous methods are stored for `edge` only.
+    results/summaries/race.md has the rules.
     """
     base = sweep_file.load(race.SWEEP)
     folder = sweep_cases.RUNS / base.name
     options = _options(overrides, model, task)
     if topology and not algorithm:
         raise Error(f"--topology {topology} is the graph of --algorithm, which is missing")
-    guests = [{"algorithm": text, "topology": topology or "ring"} for text in algorithm]
+    graph = {"topology": topology} if topology else {}
+    guests = [{"algorithm": text} | graph for text in algorithm]
     figure = figure or folder / ("map.svg" if draws_map else "race.svg")
     if figure.suffix not in (".svg", ".pdf", ".png"):
         raise Error(f"--figure must end in .svg, .pdf or .png, not {figure}")
@@ -93,9 +96,9 @@ def command(
 
     skew = skew or "dirichlet:0.01"
     target = _target(base, skew, target, options)
-    file = race.entry_list(base, skew, guests, options, only)
     workers = int(options.get("workers", base.defaults["workers"]))
     networks = {name: race.with_tour(name, workers, folder) for name in (network or "regions").split(",")}
+    file = race.entry_list(base, skew, guests, options, only, list(networks.values()))
     runner = Runner(Settings(jobs or launch.cores(), again=""))
     will_train = race.announce(runner, file, list(networks.values()))
     if dry_run:

@@ -1,6 +1,7 @@
 """Gets the runs of a race, and their times on networks. results/summaries/race.md has the rules.
 
 The driver's clock times a stored run on any network. Every other case is tuned, and trained on each network.
+What an asynchronous method learns depends on the network. So the network is part of its case, and of its rate's key.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import math
 import re
 import tempfile
 import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -44,9 +46,21 @@ class Network:
     plain: str
     toured: str
 
-    def of(self, case: Case) -> str:
-        """Returns the one on which a case runs."""
-        return self.toured if case.config["topology"] in ALONG_A_TOUR else self.plain
+    def of(self, options: dict) -> str:
+        """Returns the one for a case with these options."""
+        return self.toured if options["topology"] in ALONG_A_TOUR else self.plain
+
+
+@dataclass
+class Entry:
+    """One seed of an entrant."""
+
+    name: str
+    case: Case
+    network: str | None  # of an asynchronous case, which counts on no other
+
+    def counts_on(self, network: Network) -> bool:
+        return self.network in (None, network.of(self.case.config))
 
 
 def with_tour(network: str, workers: int, folder: Path) -> Network:
@@ -71,15 +85,18 @@ def uniform(latency: float, bandwidth: float, folder: Path) -> Network:
     return Network(str(path), str(path))
 
 
-def entry_list(base: SweepFile, skew: str, guests: list[dict], options: dict, only: str) -> SweepFile:
+def entry_list(
+    base: SweepFile, skew: str, guests: list[dict], options: dict, only: str, networks: Sequence[Network] = ()
+) -> SweepFile:
     """Returns the sweep of one race.
 
     Args:
-        base: the sweep of the standing entrants.
-        guests: further entrants, each with "algorithm" and "topology".
+        base: the sweep of the standing entrants, and of those that enter on request.
+        guests: further entrants, each with "algorithm" and perhaps "topology".
         options: options of the driver for all entrants. They are part of a rate's key, so the rates are tuned anew.
             "holdout" is for the trials only, which are never longer than the runs.
         only: a pattern for the names of the standing entrants that take part.
+        networks: an asynchronous guest gets cases for each of them.
 
     Raises:
         Error: if no entrant is left, two share a name, or an option is invalid.
@@ -88,15 +105,17 @@ def entry_list(base: SweepFile, skew: str, guests: list[dict], options: dict, on
     trial["holdout"] = options.pop("holdout", trial["holdout"])
     trial["epochs"] = min(trial["epochs"], options.get("epochs", trial["epochs"]), key=_steps)
     seeds = list(dict.fromkeys(choice["seed"] for choice in base.choices))
-    standing = [choice for choice in base.choices if re.search(only, race.entrant_name(choice), re.IGNORECASE)]
+    standing = [choice for choice in base.choices if not _is_on_request(base, choice)]
+    standing = [choice for choice in standing if re.search(only, race.entrant_name(choice), re.IGNORECASE)]
     if "task" in options:  # STL-FW needs the classes of one of the suite's datasets
         standing = [choice for choice in standing if not choice["topology"].startswith("stl_fw")]
-    entered = standing + [guest | {"seed": seed} for guest in guests for seed in seeds]
+    invited = [choice for guest in guests for choice in _guest_choices(base, guest, networks)]
+    entered = standing + [choice | {"seed": seed} for choice in invited for seed in seeds]
     choices = {}
     for choice in entered:
         choice = choice | {"skew": skew} | options
         name = race.entrant_name(choice)
-        other = choices.setdefault((name, choice["seed"]), choice)
+        other = choices.setdefault((name, choice["seed"], choice.get("network")), choice)
         if other["algorithm"] != choice["algorithm"]:
             raise Error(
                 f"{other['algorithm']} and {choice['algorithm']} would both be called {name}; enter one of them"
@@ -114,28 +133,52 @@ def entry_list(base: SweepFile, skew: str, guests: list[dict], options: dict, on
     return file
 
 
-def _entries(file: SweepFile) -> list[tuple[str, Case]]:
-    """Returns each case after its entrant's name. A rate that is not tuned yet has a stand-in."""
+def _is_on_request(base: SweepFile, choice: dict) -> bool:
+    return "on_request" in base.content and bool(re.search(base.content["on_request"], choice["algorithm"]))
+
+
+def _guest_choices(base: SweepFile, guest: dict, networks: Sequence[Network]) -> list[dict]:
+    """Returns a guest's options, for each network if it is asynchronous.
+
+    It has the graph and the length of the entrant on request with the same algorithm, whatever its parameters.
+    """
+    algorithm = guest["algorithm"].partition(":")[0]
+    for choice in base.choices:
+        if _is_on_request(base, choice) and choice["algorithm"].partition(":")[0] == algorithm:
+            options = choice | guest
+            if "network" not in options:
+                return [options]
+            return [options | {"network": network.of(options)} for network in networks]
+    return [{"topology": "ring"} | guest]
+
+
+def _entries(file: SweepFile) -> list[Entry]:
+    """A rate that is not tuned yet has a stand-in."""
     stated = [{"lr": file.rates[0]} | options for options in file.stated_cases()]
-    return [(race.entrant_name(options), case) for options, case in zip(stated, file.cases(stated))]
+    cases = file.cases(stated)
+    return [Entry(race.entrant_name(options), case, options.get("network")) for options, case in zip(stated, cases)]
 
 
-def _tasks(file: SweepFile, cases: list[Case], network: Network) -> list[Task]:
-    placed = file.cases(case.options | {"network": network.of(case)} for case in cases)
+def _tasks(file: SweepFile, entries: list[Entry], network: Network) -> dict[str, Task]:
+    """Returns {name of an entry's case: its training on the network} for the entries that count there."""
+    cases = [entry.case for entry in entries if entry.counts_on(network)]
+    if not cases:
+        return {}
+    placed = file.cases(case.options | {"network": network.of(case.config)} for case in cases)
     for case in placed:
         case.label = f"{race.entrant_name(case.config)}, seed {case.config['seed']}"
-    return [Task(case, sweep_cases.RUNS / file.name) for case in placed]
+    return {case.name: Task(on_network, sweep_cases.RUNS / file.name) for case, on_network in zip(cases, placed)}
 
 
-def unstored(file: SweepFile) -> list[Case]:
-    """Returns the cases that cannot be timed without training."""
+def unstored(file: SweepFile) -> list[Entry]:
+    """Returns the entries that cannot be timed without training."""
     known = stored.outcomes(file.name)
-    return [case for _, case in _entries(file) if case.name not in known]
+    return [entry for entry in _entries(file) if entry.case.name not in known]
 
 
 def _due(runner: Runner, file: SweepFile, networks: list[Network]) -> list[Task]:
-    cases = unstored(file)
-    tasks = {task.case.name: task for network in networks for task in _tasks(file, cases, network)}
+    entries = unstored(file)
+    tasks = {task.case.name: task for network in networks for task in _tasks(file, entries, network).values()}
     return [task for task in tasks.values() if runner.is_due(sweep_cases.find_case(task.folder, task.case))]
 
 
@@ -146,7 +189,7 @@ def announce(runner: Runner, file: SweepFile, networks: list[Network]) -> bool:
         return False
     trials = TRIALS * len(file.untuned())
     steps = sum(_steps(case.config["epochs"]) for case in due) + trials * _steps(file.tune["epochs"])
-    start_seconds, step_seconds = _probe(due[0] if due else unstored(file)[0])
+    start_seconds, step_seconds = _probe(due[0] if due else unstored(file)[0].case)
     seconds = ((len(due) + trials) * start_seconds + steps * step_seconds) / min(runner.settings.jobs, launch.cores())
     say(
         f"To train: {len(due)} runs and about {trials} trials of learning rates. That takes roughly "
@@ -194,20 +237,21 @@ def results(file: SweepFile, networks: list[Network], target: float) -> list[lis
     """Returns the entrants on each network. Raises Error if a case is neither stored nor trained."""
     entries = _entries(file)
     known = stored.outcomes(file.name)
-    stored_runs = [(case, known[case.name].run) for _, case in entries if case.name in known]
+    synchronous = [entry.case for entry in entries if entry.network is None]
+    stored_runs = [(case, known[case.name].run) for case in synchronous if case.name in known]
     clocks = _time_stored(stored_runs, networks, target)
-    others = [case for _, case in entries if case.name not in known]
+    others = [entry for entry in entries if entry.case.name not in known]
     races = []
     for network in networks:
-        tasks = dict(zip((case.name for case in others), _tasks(file, others, network))) if others else {}
+        tasks = _tasks(file, others, network)
         runs = collections.defaultdict(list)
-        for name, case in entries:
-            if case.name in known:
-                run, seconds = known[case.name].run, clocks[case.name][network.of(case)]
-            else:
-                run = _trained(tasks[case.name])
-                seconds = run.seconds("virtual")
-            runs[name].append(race.timed(run, seconds, target))
+        for entry in entries:
+            if not entry.counts_on(network):
+                continue
+            case = entry.case
+            run = known[case.name].run if case.name in known else _trained(tasks[case.name])
+            seconds = clocks[case.name][network.of(case.config)] if case.name in clocks else run.seconds("virtual")
+            runs[entry.name].append(race.timed(run, seconds, target))
         races.append([Entrant(name, its_runs) for name, its_runs in runs.items()])
     return races
 
@@ -225,7 +269,8 @@ def _time_stored(runs: list[tuple[Case, Run]], networks: list[Network], target: 
     """Returns {case name: {value of --network: virtual seconds of its evaluations}}, at least to last_needed()."""
     groups = collections.defaultdict(list)  # runs that send the same messages
     for case, run in runs:
-        messages = tuple(value for name, value in case.config.items() if name not in ("seed", "lr"))
+        ignored = ("lr",) if "share_of_updates" in run.recorded else ("lr", "seed")  # the seed chooses who takes part
+        messages = tuple(value for name, value in case.config.items() if name not in ignored)
         groups[messages].append((case, run))
     with ThreadPoolExecutor(launch.cores()) as pool:
         clocks = list(pool.map(lambda group: _time_group(group, networks, target), groups.values()))
@@ -235,7 +280,7 @@ def _time_stored(runs: list[tuple[Case, Run]], networks: list[Network], target: 
 def _time_group(group: list[tuple[Case, Run]], networks: list[Network], target: float) -> dict[str, np.ndarray]:
     case, _ = group[0]
     steps = max(1, *(run.rows["step"][race.last_needed(run, target)] for _, run in group))
-    names = list(dict.fromkeys(network.of(case) for network in networks))
+    names = list(dict.fromkeys(network.of(case.config) for network in networks))
     printed = _drive(case.options | {"epochs": f"{steps:.0f}steps", "time-on": ",".join(names)})
     rows = collections.defaultdict(list)
     for row in csv.DictReader(printed.splitlines()):

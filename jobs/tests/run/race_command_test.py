@@ -39,7 +39,7 @@ def test_a_stored_run_is_timed_like_a_real_one_along_the_tour(tmp_path, monkeypa
     (tmp_path / "links.csv").write_text(LINKS)
     network = race.with_tour(str(tmp_path / "links.csv"), 4, tmp_path)
     file = race.entry_list(sweep_file.SweepFile(TINY), "iid", [], {}, "")
-    (case,) = race.unstored(file)
+    (case,) = [entry.case for entry in race.unstored(file)]
     stored.add("tiny", trained(case.options, tmp_path / "plain.h5"))
     real = trained(case.options | {"network": network.toured}, tmp_path / "toured.h5")
 
@@ -52,6 +52,51 @@ def test_a_stored_run_is_timed_like_a_real_one_along_the_tour(tmp_path, monkeypa
         csv.writer(output).writerows([row.keys(), (row | {"payload_bytes": row["step"]}).values()])
     with pytest.raises(Error, match="sent other bytes"):
         race.results(file, [network], target=101)
+
+
+def test_a_stored_asynchronous_run_counts_only_for_its_own_network_and_options(tmp_path, monkeypatch):
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
+    fedbuff = {"algorithm": "fedbuff:every=1,buffer=2", "topology": "star", "network": "edge", "lr": 0.1, "seed": 1}
+    base = sweep_file.SweepFile(TINY | {"grid": [fedbuff], "on_request": "fedbuff"})
+    edge, gaia = race.Network("edge", "edge"), race.Network("gaia", "gaia")
+
+    def entered(networks, options):
+        return race.entry_list(base, "iid", [{"algorithm": fedbuff["algorithm"]}], options, "", networks)
+
+    file = entered([edge, gaia], {})
+    real = [trained(entry.case.options, tmp_path / f"{entry.network}.h5") for entry in race.unstored(file)]
+    stored.add("tiny", real[0])
+    assert [entry.network for entry in race.unstored(file)] == ["gaia"]
+    assert len(race.unstored(entered([edge], {"sample-time": "0.002"}))) == 1
+
+    stored.add("tiny", real[1])
+    for (entrant,), run in zip(race.results(file, [edge, gaia], target=101), real):
+        (timed,) = entrant.runs
+        np.testing.assert_allclose(timed.seconds, run.seconds("virtual"), rtol=1e-7)
+
+
+def test_an_asynchronous_guest_is_tuned_on_each_network_and_enters_only_on_request():
+    base = sweep_file.load(race.SWEEP)
+    with pytest.raises(Error, match="no entrant's name matches"):
+        race.entry_list(base, "iid", [], {}, "AD-PSGD|FedBuff|fraction|Streaming")
+    networks = [race.Network(name, name) for name in ("edge", "gaia")]
+    file = race.entry_list(base, "iid", [{"algorithm": "fedbuff:buffer=4"}], {"dataset": DATASET}, "nobody", networks)
+    tuned_on = [(choice["topology"], choice["network"]) for choice in file.untuned().values()]
+    assert tuned_on == [("star", "edge"), ("star", "gaia")]
+
+
+def test_each_seed_of_sampled_rounds_has_its_own_times(tmp_path, monkeypatch):
+    monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
+    sampled = {"algorithm": "fedavg:every=2,fraction=0.5", "topology": "complete", "lr": 0.1, "seed": [1, 2]}
+    file = race.entry_list(sweep_file.SweepFile(TINY | {"grid": [sampled]}), "iid", [], {}, "")
+    cases = [entry.case for entry in race.unstored(file)]
+    for case in cases:
+        stored.add("tiny", trained(case.options, tmp_path / f"{case.id}.h5"))
+    real = trained(cases[1].options | {"network": "edge"}, tmp_path / "edge.h5")
+
+    ((entrant,),) = race.results(file, [race.Network("edge", "edge")], target=101)
+    np.testing.assert_array_equal(entrant.runs[1].seconds, real.seconds("virtual"))
+    assert entrant.runs[0].seconds[-1] != entrant.runs[1].seconds[-1]
 
 
 def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
