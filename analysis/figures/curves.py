@@ -27,9 +27,14 @@ class Quantity:
     log: bool = False
 
     def over_seeds(self, runs: list[Run]) -> np.ndarray:
-        """Returns [seeds, evaluations], as far as the shortest run goes. Values that cannot be drawn are NaN."""
+        """Returns [seeds, evaluations], as far as the shortest run goes. Values that cannot be drawn are NaN.
+
+        Runs that evaluate by virtual time may differ in that number. The last point then has the end of each.
+        """
         length = min(run.evaluations for run in runs)
         values = np.array([self.values(run)[:length] for run in runs], dtype=float)
+        if all(run.verdict == "PASSED" and run.config.get("stop-at", "none") == "none" for run in runs):
+            values[:, -1] = [self.values(run)[-1] for run in runs]
         values[np.isinf(values)] = np.nan
         if self.log:
             values[values <= 0] = np.nan

@@ -99,7 +99,7 @@ class TypedCaseRunner : public CaseRunner {
       if (settings_.eval_gossip > 0)
         ctx_.record("accuracy_after_gossip", "accuracy after the rounds of --eval-gossip (fraction); NaN before the last step",
                     [this](int i) { return after_gossip_.empty() ? std::nan("") : after_gossip_[static_cast<std::size_t>(i)]; });
-      REQUIRE(settings_.has_partial_rounds || samples_.full_steps_in(1) >= 1,
+      REQUIRE(settings_.hyper.has_partial_rounds || samples_.epoch_after(1) <= 1,
               "{} workers with batches of {} need {} samples per step, but the training set has {}", settings_.workers,
               settings_.hyper.batch, settings_.hyper.batch * settings_.workers, data_.dataset.train.count);
       steps_ = trainer_.planned_steps();

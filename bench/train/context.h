@@ -47,8 +47,9 @@ struct Hyperparameters {
   bool reduces_by_library = false;  ///< --all-reduce library
   uint64_t seed = 1;
   Absence absence{};
-  codec::Choice codec{};   ///< for algorithms that support compression
-  Parameters algorithm{};  ///< from --algorithm NAME:...
+  bool has_partial_rounds = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
+  codec::Choice codec{};            ///< for algorithms that support compression
+  Parameters algorithm{};           ///< from --algorithm NAME:...
 };
 
 /// One zero-initialised flat vector per worker, declared as named state. v(i) is the vector of local worker i.
@@ -133,6 +134,10 @@ class Context {
 
   SampleCount& samples() { return samples_; }
   bool is_absent(int worker) const { return hyper_.absence.is_absent(worker, step_); }  ///< in this step; of any worker
+  /// Advances the workers' clocks by a batch, for a step in which nobody takes part.
+  void let_step_pass() {
+    for_each_worker([&](int i) { clock().compute(i, static_cast<double>(hyper_.batch)); });
+  }
   /// Returns the batches that a local worker has trained on. Ask before it draws in this step.
   int64_t updates_so_far(int worker) const { return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_; }
 

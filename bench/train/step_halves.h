@@ -43,6 +43,11 @@ class LocalStep {
     ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
   }
 
+  void reset(int worker) {  ///< clears the moments
+    for (T* moment : {momentum(worker), second_moment(worker)})
+      if (moment) ctx_.zero(moment, ctx_.layout().size());
+  }
+
   T* momentum(int worker) { return momentum_ ? (*momentum_)(worker) : nullptr; }
   T* second_moment(int worker) { return second_moment_ ? (*second_moment_)(worker) : nullptr; }
 

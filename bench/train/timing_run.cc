@@ -65,6 +65,8 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(!find_algorithm(settings.options.text("algorithm")).entry.is_asynchronous,
           "--time-on does not apply to {}, whose result depends on the network; train it with --network",
           settings.options.text("algorithm"));
+  REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
+          "--time-on does not apply to gossip with --absence {}; train it with --network", settings.options.text("absence"));
   std::vector<exchange::Speeds> speeds;
   for (const std::string& name : networks)
     speeds.push_back({settings.speeds.sample_time, topology::make_network(name, settings.workers), settings.speeds.route});

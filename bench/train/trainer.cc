@@ -171,18 +171,16 @@ template <class T>
 void Trainer<T>::begin_step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  const SampleCount& samples = ctx_->samples();
-  const int64_t planned = planned_steps();
-  const double epochs_per_step = samples.is_uneven() ? samples.epoch_after(planned) / static_cast<double>(planned) : samples.epoch_after(1);
-  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, epochs_per_step, planned));
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->samples(), planned_steps()));
   ++steps;
-  if (settings_.hyper.absence.any() && !settings_.has_partial_rounds) set_clocks_of_returning_workers();
+  if (!settings_.hyper.absence.any() || settings_.hyper.has_partial_rounds) return;
+  set_clocks_of_returning_workers();
+  if (samples_of_present_workers(ctx_->step()) == 0) ctx_->let_step_pass();
 }
 
 template <class T>
 std::vector<std::string> Trainer<T>::closing_warnings(int64_t steps) {
-  const std::string between = warning_between_averages(steps);
-  return {between.empty() ? algorithm_->closing_warning() : between, warning_of_young_statistics()};
+  return {warning_between_averages(steps), algorithm_->closing_warning(), warning_of_young_statistics()};
 }
 
 /// Empty unless the run has ended between two periodic averages.

@@ -38,7 +38,7 @@ double VirtualClock::seconds_for(int worker, double samples) const {
 
 void VirtualClock::send(int from, std::vector<topology::Outgoing>& messages) {
   if (events_) events_->push_back([from, messages](VirtualClock& clock, const Communicator&) mutable { clock.send(from, messages); });
-  double& left = times(from)[1];
+  double& left = busy_until(from);
   left = topology::send_round(speeds_->network, from, std::max(left, now(from)), messages, sent_);
 }
 
@@ -67,14 +67,14 @@ void VirtualClock::run_collective(const Communicator& communicator, topology::Co
   const double end = latest(communicator) + route_of(collective, bytes).seconds;
   for (int i = state_->first(); i < state_->last(); ++i) {
     if (waiting == Waiting::now) wait_until(i, end);
-    else times(i)[1] = end;
+    else busy_until(i) = end;
   }
 }
 
 void VirtualClock::await_collective() {
   if (!runs()) return;
   if (events_) events_->push_back([](VirtualClock& clock, const Communicator&) { clock.await_collective(); });
-  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, times(i)[1]);
+  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, busy_until(i));
 }
 
 void VirtualClock::run_mean_among(const Communicator& communicator, const std::vector<int>& members, double bytes) {

@@ -43,7 +43,7 @@ class VirtualClock {
   // For algorithms that plan their own times. The clock must run.
   double seconds_for(int worker, double samples) const;  ///< of any worker's computation
   const topology::Network& network() const { return speeds_->network; }
-  void set(int worker, double seconds) { times(worker)[0] = times(worker)[1] = seconds; }
+  void set(int worker, double seconds) { times(worker)[0] = busy_until(worker) = seconds; }
 
   /// Sends a local worker's messages of a round.
   void send(int from, std::vector<topology::Outgoing>& messages);
@@ -67,7 +67,9 @@ class VirtualClock {
   void repeat(const Communicator& communicator, const std::vector<Event>& events);
 
  private:
-  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, when its last bytes have left}
+  double* times(int worker) const { return state_->worker<double>(times_, worker).data(); }  // {now, busy_until}
+  /// When the worker's last bytes have left, or when the collective ends that it has started.
+  double& busy_until(int worker) const { return times(worker)[1]; }
 
   const Speeds* speeds_ = nullptr;
   StateTable* state_ = nullptr;

@@ -103,8 +103,8 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
 double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free) {
   const Link link = network.link(from, to);
   uplink_free = std::max(uplink_free, start) + bytes / network.uplink(from);
-  downlink_free = std::max(downlink_free, start + link.latency) + bytes / network.downlink(to);
-  return std::max({start + link.latency + bytes / link.bandwidth, uplink_free + link.latency, downlink_free});
+  downlink_free = std::max(downlink_free, start) + bytes / network.downlink(to);
+  return std::max({start + bytes / link.bandwidth, uplink_free, downlink_free}) + link.latency;
 }
 
 double step_seconds(const Network& network, const Topology& topology, double bytes, double compute) {

@@ -7,6 +7,7 @@
 //   a receiver   waits until all its messages of the round are due.
 //   a collective starts when the last worker is ready, and ends for all at once. Route lists the ways in which it can travel.
 // Asynchronous messages have no rounds. They queue for their sender's uplink and their receiver's downlink, in the order of sending.
+// Their latency comes after both queues, so that a message from afar keeps no link waiting.
 #pragma once
 
 #include <optional>
@@ -41,7 +42,7 @@ struct Incoming {
 /// Returns when they have left.
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming);
 
-/// Returns when an asynchronous message arrives that is ready at the time `start`. `uplink_free` and `downlink_free` are the times at which
+/// Returns when an asynchronous message arrives that is ready at the time `start`, which must not decrease from call to call. `uplink_free` and `downlink_free` are the times at which
 /// the sender's uplink and the receiver's downlink have carried all earlier messages. They are advanced.
 double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free);
 

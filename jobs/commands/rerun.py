@@ -77,7 +77,7 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     again = train_again(runner, original, overrides)
     if again is None:
         if runner.failures and "file:" in original.case:
-            say("A stored run names a file of your own without its folder. Add that, as in --set skew=file:PATH.")
+            say("A stored run names a file of your own without its folder. Add that, as in --set OPTION=file:PATH.")
         sys.exit(runner.finish() or 1)
     layout.show(comparison(original, again))
     differences = stored.differences(original, again)

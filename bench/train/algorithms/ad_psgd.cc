@@ -22,7 +22,7 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
   using Base::ctx, Base::now, Base::hosts, Base::free_wave;
   static constexpr int32_t kComputing = -1;
 
-  explicit AdPsgd(Context<T>& c) : Base(c) {
+  explicit AdPsgd(Context<T>& c) : Base(c, c.workers()) {
     for (int i = 0; i < ctx.workers(); ++i) start_gradient(i);
     ctx.for_each_worker([&](int i) { ctx.copy(ctx.x(i), read(i)); });
     for (int i = 0; i < ctx.workers(); ++i) mean_frequency += 1 / step_seconds(i) / ctx.workers();
@@ -41,13 +41,13 @@ struct AdPsgd : Asynchronous<T, std::vector<PairAverage>> {
     this->schedule(i, now + this->batch_seconds(i));
   }
 
-  /// The partner answers as soon as the first bytes reach it.
+  /// The partner's answer is later by the latency of the request.
   void start_exchange(int i) {
     const std::span<const int> neighbours = graph.out(i);
     Random random(ctx.hyper().seed, static_cast<uint32_t>(i), static_cast<uint32_t>(this->updates[i]), Purpose::partner);
     const int j = partner[i] = neighbours.empty() ? i : neighbours[random.below(neighbours.size())];
-    const double there = this->arrival(i, j, now);
-    this->schedule(i, j == i ? now : std::max(there, this->arrival(j, i, now + ctx.clock().network().link(i, j).latency)));
+    const double there = this->arrival(i, j), back = this->arrival(j, i);
+    this->schedule(i, j == i ? now : std::max(there, back + ctx.clock().network().link(i, j).latency));
   }
 
   bool plan_event(int i) override {

@@ -3,7 +3,7 @@
 // Every worker has at most one pending event, such as the end of a gradient or the arrival of a message. Events happen in the order of
 // (virtual time, worker). Their times do not depend on the data, so every rank plans the events of all workers.
 //
-// A step of the driver has the next n batches, whichever workers compute them. So epochs and the learning rate follow the samples drawn,
+// A step of the driver has the next batches in time, as many as there are busy workers, whichever compute them. So epochs and the learning rate follow the samples drawn,
 // and an evaluation or a checkpoint sees all that has happened up to one virtual time.
 //
 // A step is planned first and then run. Planning puts the work of each event into the earliest wave that follows the work it depends on. A
@@ -36,14 +36,14 @@ template <class T, class Wave>
 class Asynchronous : public Algorithm {
  public:
   /// Throws if a batch takes no time, since that worker would take all steps.
-  explicit Asynchronous(Context<T>& c) : ctx(c) {
+  Asynchronous(Context<T>& c, int64_t busy_workers) : ctx(c), busy(busy_workers) {
     for (int i = 0; i < ctx.workers(); ++i) {
       REQUIRE(batch_seconds(i) >= 1e-9,
               "{} orders its events by time, so a batch must take at least 1 ns; --sample-time gives worker {} {:g} s",
               ctx.parameters().spelling(), i, batch_seconds(i));
       due_[i] = kNever;
     }
-    ctx.samples().count_with([this](int64_t) { return ctx.workers() * ctx.hyper().batch; });
+    ctx.samples().count_with([this](int64_t) { return busy * ctx.hyper().batch; });
     ctx.record("staleness", "mean number of changes of a model between a worker's reading it and the worker's update", [this](int i) {
       return updates[i] > 0 ? static_cast<double>(staleness_sum_[i]) / static_cast<double>(updates[i]) : std::nan("");
     });
@@ -69,10 +69,10 @@ class Asynchronous : public Algorithm {
   bool is_idle(int worker) const { return due_[worker] == kNever; }
   double batch_seconds(int worker) const { return ctx.clock().seconds_for(worker, static_cast<double>(ctx.hyper().batch)); }
   double model_bytes() const { return static_cast<double>(ctx.exchanged()) * sizeof(T); }
-  /// Returns when a model arrives that is ready to leave at `start`. It queues behind earlier ones.
-  double arrival(int from, int to, double start) {
-    if (from == to) return start;
-    return topology::send_in_turn(ctx.clock().network(), from, to, model_bytes(), start, uplink_free_[from], downlink_free_[to]);
+  /// Returns when a model arrives that is ready to leave now. It queues behind earlier ones.
+  double arrival(int from, int to) {
+    if (from == to) return now;
+    return topology::send_in_turn(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from], downlink_free_[to]);
   }
   void count_update(int worker, int64_t staleness) {
     ++updates[worker];
@@ -107,6 +107,7 @@ class Asynchronous : public Algorithm {
   }
 
   Context<T>& ctx;
+  const int64_t busy;  ///< workers that train at any time
   double now = 0;
   const ForAllWorkers<int64_t> updates{ctx, "updates"};
 
@@ -120,7 +121,7 @@ class Asynchronous : public Algorithm {
     events_ = {};  // after a restart, only the declared times are right
     for (int i = 0; i < ctx.workers(); ++i)
       if (!is_idle(i)) schedule(i, due_[i]);
-    for (int batches = 0; batches < ctx.workers();) {
+    for (int batches = 0; batches < busy;) {
       const auto [seconds, worker] = events_.top();
       events_.pop();
       now = seconds;

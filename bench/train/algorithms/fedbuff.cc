@@ -4,7 +4,7 @@
 //            z -= server_rate B / K,  B = 0    after every K = `buffer` arrivals
 //            then sends z to a random idle worker, which may be the same
 // All workers are evaluated with z. Mixed running statistics become the plain mean of the K that arrived, because a stale difference could
-// make a variance negative. The server is worker 0, whose own messages are free.
+// make a variance negative. The server is worker 0. It trains too, and its own messages are free.
 //
 // Nguyen et al., "Federated learning with buffered asynchronous aggregation", AISTATS 2022. The rule follows facebookresearch/FLSim, which
 // however sums instead of dividing by K. That division and K = 10 are the paper's, from memory. The discount is FedScale's.
@@ -28,10 +28,10 @@ struct ServerWave {
 template <class T>
 struct FedBuff : Asynchronous<T, ServerWave> {
   using Base = Asynchronous<T, ServerWave>;
-  using Base::ctx, Base::now, Base::hosts, Base::free_wave;
+  using Base::ctx, Base::busy, Base::now, Base::hosts, Base::free_wave;
   static constexpr int kServer = 0;  // x(kServer) is z
 
-  explicit FedBuff(Context<T>& c) : Base(c) {
+  explicit FedBuff(Context<T>& c) : Base(c, c.parameters().count("busy") > 0 ? c.parameters().count("busy") : c.workers()) {
     REQUIRE(busy <= ctx.workers(), "{} needs {} workers, but there are {}", ctx.parameters().spelling(), busy, ctx.workers());
     ctx.for_each_worker([&](int i) { ctx.copy(ctx.x(i), trained(i)), ctx.copy(ctx.x(i), taken(i)); });
     const std::vector<int64_t> order = permutation(ctx.workers(), Random(ctx.hyper().seed, 1, 0, Purpose::participation));
@@ -39,7 +39,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
     ctx.complete_models = [this] { spread_server_model(); };
   }
   const int64_t every = ctx.parameters().count("every"), capacity = ctx.parameters().count("buffer");
-  const int64_t busy = ctx.parameters().count("busy") > 0 ? ctx.parameters().count("busy") : ctx.workers();
+  const bool resets = ctx.parameters().word("momentum") == "reset";
   LocalStep<T> local{ctx};
   Vectors<T> trained = ctx.vectors("local_model"), taken = ctx.vectors("taken_model");  // y; and z_taken, which becomes d
   const int buffer = ctx.state().declare_edges("server_buffer", scalar_type<T>(), ctx.layout().size(), {{kServer, kServer}});
@@ -70,7 +70,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
     }
     this->wave(free_wave(i)).batches.push_back(i);
     --steps_left[i];
-    this->schedule(i, steps_left[i] > 0 ? now + this->batch_seconds(i) : this->arrival(i, kServer, now));
+    this->schedule(i, steps_left[i] > 0 ? now + this->batch_seconds(i) : this->arrival(i, kServer));
     return true;
   }
 
@@ -85,7 +85,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   void plan_taking(int i) {
     this->wave(server_wave).takers.push_back(i);
     free_wave(i) = server_wave + 1;
-    start_training(i, this->arrival(kServer, i, now));
+    start_training(i, this->arrival(kServer, i));
   }
 
   int choose_idle_worker() const {
@@ -115,7 +115,8 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   }
 
   void take_local_step(int i) {
-    const sgd::Options optimizer = ctx.optimizer_of(i);
+    sgd::Options optimizer = ctx.optimizer_of(i);
+    if (resets) optimizer.correct_moments(ctx.updates_so_far(i) % every);
     ctx.train(i, trained(i), ctx.gradient());
     ctx.step_of(optimizer, trained(i), ctx.gradient(), trained(i), {local.momentum(i)}, {local.second_moment(i)});
   }
@@ -128,6 +129,7 @@ struct FedBuff : Asynchronous<T, ServerWave> {
   void take(int i, const T* z) {
     ctx.copy(z, trained(i), ctx.exchanged());
     ctx.copy(z, taken(i), ctx.exchanged());
+    if (resets) local.reset(i);
   }
 
   T* sum() { return ctx.state().template edge<T>(buffer, kServer, kServer).data(); }  // B
@@ -164,6 +166,7 @@ const Registered<FedBuff> fedbuff{
      .parameters = {{"every", "10", "1 ..", "local steps of a worker between taking the model and delivering its update"},
                     {"buffer", "10", "1 ..", "updates that the server collects for one step"},
                     {"busy", "0", "0 ..", "workers that train at any time; 0: all"},
+                    {"momentum", "keep", "keep | reset", "whether a worker's moments survive its taking the model"},
                     {"discount", "0.5", "[0, inf)", "an update that is s server steps old has the weight (1 + s)^-discount"},
                     {"server_rate", "1", "(0, 100]", "learning rate of the server's step"}},
      .rejects = {kNoStreams},

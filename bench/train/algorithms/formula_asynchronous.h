@@ -12,15 +12,16 @@ inline double batch_seconds(const World& all, std::size_t i) {
 }
 
 /// Queues a model of 32 doubles on the sender's uplink and the receiver's downlink. Returns when it arrives.
-inline double deliver(World& all, std::size_t i, std::size_t j, double start) {
+inline double deliver(World& all, std::size_t i, std::size_t j) {
+  const double start = all.now;
   if (i == j) return start;
   const topology::Network& network = all.settings.speeds.network;
   const int from = static_cast<int>(i), to = static_cast<int>(j);
   const auto [latency, bandwidth] = network.link(from, to);
   double &up = all.number("uplink", i), &down = all.number("downlink", j);
   up = std::max(up, start) + 256 / network.uplink(from);
-  down = std::max(down, start + latency) + 256 / network.downlink(to);
-  return std::max({start + latency + 256 / bandwidth, up + latency, down});
+  down = std::max(down, start) + 256 / network.downlink(to);
+  return std::max({start + 256 / bandwidth, up, down}) + latency;
 }
 
 /// Returns the worker whose event is next, and moves the time there.
@@ -75,8 +76,8 @@ inline void ad_psgd(World& all) {
     Random random(all.settings.hyper.seed, static_cast<uint32_t>(i), static_cast<uint32_t>(all.number("batches", i)), Purpose::partner);
     const std::size_t j = neighbours_of(all, i)[random.below(neighbours_of(all, i).size())];
     if (std::exchange(all.number("exchanges", i), 1) == 0) {
-      const double asked = all.now + all.settings.speeds.network.link(static_cast<int>(i), static_cast<int>(j)).latency;
-      all.number("due", i) = std::max(deliver(all, i, j, all.now), deliver(all, j, i, asked));
+      const double asking = all.settings.speeds.network.link(static_cast<int>(i), static_cast<int>(j)).latency;
+      all.number("due", i) = std::max(deliver(all, i, j), deliver(all, j, i) + asking);
       continue;
     }
     for (std::size_t k = 0; k < y[i].size(); ++k) all.x[i][k] = all.x[j][k] = (all.x[i][k] + all.x[j][k]) / 2;
@@ -99,6 +100,7 @@ inline void fedbuff(World& all) {
   const auto take = [&](std::size_t i, double arrives) {
     y[i] = taken[i] = all.x[0];
     all.number("read", i) = version;
+    if (with.word("momentum") == "reset") all.keep("m")[i] = all.keep("v")[i] = all.zeros()[i], all.number("batches", i) = 0;
     all.number("left", i) = with.number("every");
     all.number("due", i) = arrives + batch_seconds(all, i);
   };
@@ -110,11 +112,11 @@ inline void fedbuff(World& all) {
       else all.number("due", i) = INFINITY;
     }
   }
-  for (int batches = 0; batches < all.n();) {
+  for (int batches = 0; batches < (with.count("busy") > 0 ? with.count("busy") : all.n());) {
     const std::size_t i = next_event(all);
     if (all.number("left", i) > 0) {
       step_alone(all, i, y, y);
-      all.number("due", i) = --all.number("left", i) > 0 ? all.now + batch_seconds(all, i) : deliver(all, i, 0, all.now);
+      all.number("due", i) = --all.number("left", i) > 0 ? all.now + batch_seconds(all, i) : deliver(all, i, 0);
       ++batches;
       continue;
     }
@@ -130,7 +132,7 @@ inline void fedbuff(World& all) {
     Random random(all.settings.hyper.seed, 0, static_cast<uint32_t>(arrivals), Purpose::participation);
     std::size_t idle = random.below(y.size());
     while (std::isfinite(all.number("due", idle))) idle = random.below(y.size());
-    take(idle, deliver(all, 0, idle, all.now));
+    take(idle, deliver(all, 0, idle));
   }
 }
 

@@ -112,7 +112,7 @@ struct Problem {
     for (world.step = 0; world.step < steps; ++world.step) {
       world.epoch = static_cast<double>(world.step) / kStepsPerEpoch;
       world.lr = settings.learning_rate.at(world.epoch);
-      if (settings.has_partial_rounds || !settings.hyper.absence.any()) rule(world);
+      if (settings.hyper.has_partial_rounds || !settings.hyper.absence.any()) rule(world);
       else world.only([&](std::size_t i) { return !world.is_absent(i); }, [&] { rule(world); });
     }
     return world.x;

@@ -9,8 +9,8 @@
 // smaller than a batch is always one batch.
 //
 // With fraction < 1 or --absence, a round has only some workers as members (participation.h), and the mean weighs them by p_i / sum p_j.
-// The others neither compute nor send, and keep their moments. They are evaluated with the common model. A round without members changes
-// nothing.
+// The others neither compute nor send, and keep their moments. They are evaluated with the common model. A round without members only takes
+// its time.
 #pragma once
 
 #include "bench/train/algorithms/algorithm.h"
@@ -50,7 +50,7 @@ class LocalRounds : public Algorithm {
     if (is_partial) prepare_partial_rounds();
   }
 
-  int64_t steps_since_average() const override { return since_average_; }
+  int64_t steps_since_average() const override { return round_.members.empty() ? 0 : since_average_; }
 
   std::string note() const override {
     int affected = 0;
@@ -64,8 +64,17 @@ class LocalRounds : public Algorithm {
     return fmt::format("{} of {} workers {} the short last batch of each pass", affected, ctx.workers(), last_);
   }
 
+  std::string closing_warning() override {
+    if (!ctx.hyper().absence.any()) return "";
+    int64_t empty = 0;
+    for (Round round; round.end <= ctx.step(); empty += round.members.empty()) move_to(round.end, round);
+    if (empty == 0) return "";
+    return fmt::format("in {} of {} rounds no worker was present in all steps, so nobody trained", empty, round_.number + 1);
+  }
+
   void step() override {
     move_to(ctx.step(), round_);
+    if (round_.members.empty()) ctx.let_step_pass();
     if (is_partial && since_average_ == 0) for_each_member([&](int i) { join_round(i); });
     if (epochs_ > 0) for_each_member([&](int i) { train_by_epochs(i); });
     else for_each_member([&](int i) { train_one_batch(i); }, /*in_parallel=*/true);
@@ -75,8 +84,7 @@ class LocalRounds : public Algorithm {
     if (start_) ctx.copy(model, start_, ctx.exchanged());
     for_each_member([&](int i) {
       ctx.copy(model, ctx.x(i), ctx.exchanged());
-      for (T* moment : {local_.momentum(i), local_.second_moment(i)})
-        if (resets && moment) ctx.zero(moment, ctx.layout().size());
+      if (resets) local_.reset(i);
     });
   }
 
@@ -138,7 +146,7 @@ class LocalRounds : public Algorithm {
 
   Context<T>& ctx;
   const bool resets = ctx.parameters().word("momentum") == "reset";
-  const bool is_partial = ctx.parameters().number("fraction") < 1 || ctx.hyper().absence.any();
+  const bool is_partial = ctx.hyper().has_partial_rounds;
 
  private:
   double share(int worker) const { return shares_[static_cast<std::size_t>(worker)]; }

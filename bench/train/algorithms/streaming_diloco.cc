@@ -38,7 +38,10 @@ struct StreamingDiLoCo : Algorithm {
   std::deque<all_reduce::AllReduce<T>> reductions;  // [fragment]
 
   int64_t parts_of_mean() const override { return parts; }
-  int64_t steps_since_average() const override { return ctx.step() + 1 < gap ? ctx.step() + 1 : 0; }  // the workers never all agree
+  int64_t steps_since_average() const override {
+    const int64_t done = ctx.step() + 1;
+    return parts == 1 || done < gap ? done % gap : 0;  // with several fragments, no step is a better end than another
+  }
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });

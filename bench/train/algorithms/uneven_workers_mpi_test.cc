@@ -148,6 +148,25 @@ TEST(Absence, GossipSendsNothingToOrFromAnAbsentWorkerWhichReturnsInThePresent) 
   for (const double seconds : ctx.collect([&](int i) { return ctx.clock().now(i); })) EXPECT_NEAR(seconds, 7, 1e-9);
 }
 
+TEST(Absence, AnOutageTakesTimeButNoPartOfTheSchedule) {
+  for (const char* algorithm : {"d_psgd", "fedavg:every=2"}) {
+    Problem problem(
+        on_quadratics(algorithm, 3, "/epochs=8/lr-schedule=ramp:2,cosine/sample-time=1/latency=0/bandwidth=1e15/absence=random:1:1"), 3);
+    problem.settings.hyper.absence = AbsenceFile("worker,from,until\n0,4,24\n1,4,24\n2,4,24\n").read(3);
+    Trainer<double> trainer = problem.make_trainer(*exchange::test_communicator());
+    Context<double>& ctx = trainer.context();
+    ASSERT_EQ(trainer.planned_steps(), 28);
+    for (int step = 0; step < 28; ++step) {
+      trainer.step(ctx.samples().epoch_after(step));
+      const int update = step < 4 ? step : step - 20;
+      if (step >= 4 && step < 24) continue;
+      EXPECT_NEAR(ctx.lr(), problem.settings.learning_rate.at(update, update, 1.0, 8), 1e-15) << "step " << step;
+    }
+    EXPECT_NEAR(ctx.clock().now(ctx.first()), 28, 1e-9);
+    EXPECT_EQ(trainer.algorithm().closing_warning().starts_with("in 10 of 14 rounds"), algorithm[0] == 'f');
+  }
+}
+
 TEST(Absence, ARunThatCannotEndIsRefused) {
   Problem problem(on_quadratics("d_psgd", 3, "/epochs=10"), 3);
   problem.settings.hyper.absence = AbsenceFile("worker,from,until\n0,2\n1,3\n2,4\n").read(3);
@@ -182,7 +201,7 @@ TEST(Asynchrony, WavesEqualTheEventsOneByOneAtUnevenSpeeds) {
       SteppedRun run(text, 30);
       const Vector staleness = run.recorded("staleness"), samples = run.recorded("samples_seen");
       EXPECT_EQ(run.seconds(), problem.world.now);
-      EXPECT_EQ(sum_of(samples), 30 * 7);
+      EXPECT_EQ(sum_of(samples), run.ctx.samples().after(30));
       for (std::size_t i = 0; i < 7; ++i) {
         EXPECT_TRUE(got[i].empty() || compare(std::span(got[i]), std::span(want[i]), 1e-11, 0).ok) << "worker " << i;
         EXPECT_EQ(samples[i], problem.world.number("batches", i));
@@ -218,6 +237,16 @@ TEST(Asynchrony, FedBuffsMessagesQueueAtTheServer) {
   SteppedRun run(on_quadratics("fedbuff:every=1,buffer=2", 3, "/sample-time=1000,1,1/latency=0/bandwidth=256"), 1);
   EXPECT_EQ(run.seconds(), 4);
   EXPECT_EQ(run.payload(), (std::vector<int64_t>{2 * kModelBytes, kModelBytes, kModelBytes}));
+}
+
+TEST(Asynchrony, AMessageFromAfarKeepsNoLinkWaiting) {
+  SteppedRun run(on_quadratics("fedbuff:every=1,buffer=1", 3, "/sample-time=1000,0.01,0.01/latency=0.001,0.001,1/bandwidth=1e15"), 100);
+  EXPECT_EQ(run.recorded("samples_seen"), (Vector{0, 296, 4}));  // a round takes 0.012 and 1.011 s
+}
+
+TEST(Asynchrony, AStepHasABatchForEachBusyWorker) {
+  SteppedRun run(on_quadratics("fedbuff:busy=3", 40), 5);
+  EXPECT_EQ(sum_of(run.recorded("samples_seen")), 15);
 }
 
 TEST(Asynchrony, BatchesWithoutTimeAreRefused) {

@@ -94,16 +94,12 @@ void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) 
 }
 
 void Progress::participation(const RunDescription& run, const EvaluationRow& row) {
-  const std::vector<double> shares = recorded_in(run, row, "share_of_updates"), staleness = recorded_in(run, row, "staleness");
-  if (shares.empty()) return;
+  const std::vector<double> shares = recorded_in(run, row, "share_of_updates");
+  if (shares.empty() || std::isnan(shares.front())) return;
+  std::vector<double> staleness = recorded_in(run, row, "staleness");
   std::string line = fmt::format("shares {:.3g} to {:.3g} %", 100 * std::ranges::min(shares), 100 * std::ranges::max(shares));
-  double sum = 0, weight = 0;
-  for (std::size_t i = 0; i < staleness.size(); ++i) {
-    if (std::isnan(staleness[i])) continue;  // it may have trained, but has delivered no update yet
-    sum += shares[i] * staleness[i];
-    weight += shares[i];
-  }
-  if (weight > 0) line += fmt::format("  staleness {:.1f}", sum / weight);
+  std::erase_if(staleness, [](double value) { return std::isnan(value); });  // workers that have delivered no update yet
+  if (!staleness.empty()) line += fmt::format("  staleness {:.1f} to {:.1f}", std::ranges::min(staleness), std::ranges::max(staleness));
   headline(line + worst_and_best_class(row.accuracy_by_class));
 }
 

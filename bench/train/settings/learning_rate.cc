@@ -1,5 +1,6 @@
 #include "bench/train/settings/learning_rate.h"
 
+#include <algorithm>
 #include <cmath>
 #include <numbers>
 #include <sstream>
@@ -9,6 +10,14 @@
 #include "kernels/base/names.h"
 
 namespace skewbench::train {
+namespace {
+
+double cosine_factor(double done, double length) {
+  if (done <= 0) return 1;
+  return done < length ? (1 + std::cos(std::numbers::pi * done / length)) / 2 : 0;
+}
+
+}  // namespace
 
 Duration parse_duration(const std::string& text, const std::string& what) {
   constexpr std::string_view kUnit = "steps";
@@ -49,19 +58,26 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
   }
 }
 
-double LearningRate::cosine_factor(int64_t step, double epochs_per_step, int64_t steps) const {
+double LearningRate::at(double epoch, int64_t step, double epochs_per_step, int64_t steps) const {
+  if (!has_cosine_) return rate(epoch, step, epochs_per_step, 1);
   const double begin = warmup_.is_steps ? warmup_.count : warmup_.count / epochs_per_step;
-  const double done = static_cast<double>(step) - begin, length = static_cast<double>(steps) - begin;
-  if (done <= 0) return 1;
-  return done < length ? (1 + std::cos(std::numbers::pi * done / length)) / 2 : 0;
+  return rate(epoch, step, epochs_per_step, cosine_factor(static_cast<double>(step) - begin, static_cast<double>(steps) - begin));
 }
 
-double LearningRate::at(double epoch, int64_t step, double epochs_per_step, int64_t steps) const {
+double LearningRate::at(double epoch, int64_t step, const SampleCount& samples, int64_t steps) const {
+  if (!samples.is_uneven()) return at(epoch, step, samples.epoch_after(1), steps);
+  const double epochs_in_step = samples.epoch_after(step + 1) - samples.epoch_after(step);
+  if (!has_cosine_) return rate(epoch, step, epochs_in_step, 1);
+  const double begin = warmup_.is_steps ? samples.epoch_after(std::min(steps, static_cast<int64_t>(warmup_.count))) : warmup_.count;
+  return rate(epoch, step, epochs_in_step, cosine_factor(epoch - begin, samples.epoch_after(steps) - begin));
+}
+
+double LearningRate::rate(double epoch, int64_t step, double epochs_in_step, double cosine) const {
   const auto now = [&](const Duration& unit) { return unit.is_steps ? static_cast<double>(step) : epoch; };
   double warmed = now(warmup_);
-  if (is_ramp_) warmed += warmup_.is_steps ? 1 : epochs_per_step;
+  if (is_ramp_) warmed += warmup_.is_steps ? 1 : epochs_in_step;
   double rate = warmed < warmup_.count ? base_ * warmed / warmup_.count : base_;
-  if (has_cosine_) rate *= cosine_factor(step, epochs_per_step, steps);
+  rate *= cosine;
   for (const Decay& decay : decays_)
     if (now(decay.from) >= decay.from.count) rate *= decay.factor;
   return halving_.count > 0 ? rate / (1 + now(halving_) / halving_.count) : rate;

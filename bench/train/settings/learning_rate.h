@@ -12,6 +12,8 @@
 #include <string>
 #include <vector>
 
+#include "bench/train/sample_count.h"
+
 namespace skewbench::train {
 
 /// An amount of training: epochs ("2.5") or whole steps ("300steps").
@@ -31,13 +33,15 @@ class LearningRate {
   /// Returns the rate of a step, where epoch = step / steps_per_epoch. The first step of a warm-up has rate 0, as in epfml/relaysgd, which
   /// evaluates its schedule before the step. Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
   double at(double epoch, int64_t step = 0, double epochs_per_step = 0, int64_t steps = 0) const;
+  /// The same for a run whose steps may draw unequal numbers of samples. The cosine then follows the samples instead of the steps.
+  double at(double epoch, int64_t step, const SampleCount& samples, int64_t steps) const;
 
  private:
   struct Decay {
     Duration from;
     double factor;
   };
-  double cosine_factor(int64_t step, double epochs_per_step, int64_t steps) const;
+  double rate(double epoch, int64_t step, double epochs_in_step, double cosine) const;
 
   double base_;
   Duration warmup_, halving_;  // 0: none

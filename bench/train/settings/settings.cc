@@ -151,8 +151,8 @@ void read_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
   const bool samples = has_rounds(algorithm.below ? *algorithm.below : algorithm.entry) && algorithm.parameters.number("fraction") < 1;
   REQUIRE(!samples || !algorithm.below, "{} probes all workers, so omit fraction from {}", algorithm.entry.name,
           algorithm.parameters.spelling());
-  settings.has_partial_rounds = has_rounds(algorithm.entry) && (samples || absence != "none");
-  REQUIRE(!settings.has_partial_rounds || settings.options.text("all-reduce") != "library",
+  settings.hyper.has_partial_rounds = has_rounds(algorithm.entry) && (samples || absence != "none");
+  REQUIRE(!settings.hyper.has_partial_rounds || settings.options.text("all-reduce") != "library",
           "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
   if (absence == "none") return;
   REQUIRE(algorithm.entry.tolerates_absence, "--absence {}: {} has no rule for absent workers; these algorithms have one: {}", absence,
@@ -176,7 +176,7 @@ exchange::Speeds read_speeds(const Settings& settings, const ChosenAlgorithm& al
   REQUIRE(options.text("mean-route") == standard.text("mean-route") || takes_exact_means(settings),
           "--mean-route {} has no effect on {}{}; it is for {}", options.text("mean-route"), algorithm.entry.name,
           settings.hyper.codec.is_none() ? "" : " with a codec", algorithms_with(&AlgorithmEntry::uses_all_reduce));
-  if (settings.has_partial_rounds) {
+  if (settings.hyper.has_partial_rounds) {
     using Kind = topology::Route::Kind;
     REQUIRE(speeds.route.kind == Kind::fastest || speeds.route.kind == Kind::hub,
             "--mean-route {} needs all workers in every round; rounds of some go through a hub", options.text("mean-route"));

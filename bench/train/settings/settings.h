@@ -37,7 +37,6 @@ struct Settings {
   device::Choice kernels{};  ///< kernel versions on a device
   Duration epochs{3}, eval_every{1};
   std::optional<double> eval_seconds{};  ///< --eval-every in virtual seconds, which then replaces eval_every
-  bool has_partial_rounds = false;       ///< a federated algorithm that samples its workers, or leaves absent ones out
   std::optional<double> stop_at{};       ///< suboptimality at which the run ends early
   std::string evaluated = "x";           ///< name of the vectors in the state that are evaluated
   int64_t eval_gossip = 0;               ///< rounds of averaging after the last step
