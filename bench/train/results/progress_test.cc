@@ -72,7 +72,7 @@ TEST(Progress, ARunWithSharesEndsWithOneLine) {
   run.recorded.emplace_back("staleness", "");
   row.recorded.push_back({kNan, 10, 2});
   row.accuracy_by_class = {kNan, 0.97, 0.412, 0.5};
-  EXPECT_EQ(line(), "shares 20 to 60 %  staleness 4.0  worst class 2: 41.2 %  best 1: 97.0 %\n");
+  EXPECT_EQ(line(), "shares 20 to 60 %  staleness 2.0 to 10.0  worst class 2: 41.2 %  best 1: 97.0 %\n");
 }
 
 TEST(Progress, AnEvaluationIsOneLine) {
