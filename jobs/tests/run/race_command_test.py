@@ -19,6 +19,7 @@ LINKS = "from,to,latency,bandwidth\n" + "".join(
     f"{pair[0]},{pair[1]},{latency}ms,1Gbit/s\n"
     for pair, latency in {"ab": 900, "ac": 10, "ad": 10, "bc": 10, "bd": 10, "cd": 900}.items()
 )
+PAGE = ROOT / "results/summaries/race.md"
 DATASET = "synthetic:8x8x1,4,400,40"
 TINY = {
     "name": "tiny",
@@ -110,6 +111,18 @@ def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
     assert cli(*arguments, "--dry-run", SKEWBENCH_WORK=str(tmp_path)).stdout == "Nothing needs training.\n"
 
 
+def test_the_stored_times_of_fedbuff_are_on_the_page_and_follow_from_the_present_network(tmp_path):
+    edge = race.Network("edge", "edge")
+    file = race.entry_list(sweep_file.load(race.SWEEP), "dirichlet:1", [{"algorithm": "fedbuff"}], {}, "nobody", [edge])
+    ((entrant,),) = race.results(file, [edge], target=85)  # which needs no dataset
+    name, seconds, all_seeds, *_ = report.table([entrant], "").rows[0]
+    assert f"| {name} | → {seconds} | {all_seeds} |" in PAGE.read_text(encoding="utf-8")
+
+    same_bytes = {"dataset": "synthetic:28x28x1,10,640,16", "skew": "iid", "epochs": "20steps", "eval-samples": 16}
+    real = trained(file.stated_cases()[0] | same_bytes, tmp_path / "real.h5")
+    np.testing.assert_allclose(entrant.runs[0].seconds[:3], real.seconds("virtual"), rtol=1e-7)
+
+
 def test_the_page_follows_from_the_stored_runs_and_the_clock():
     """Timing all entrants takes a minute, so the page has no generated blocks. This checks its cheapest row."""
     file = race.entry_list(sweep_file.load(race.SWEEP), "dirichlet:0.01", [], {}, "^All-reduce$")
@@ -121,4 +134,4 @@ def test_the_page_follows_from_the_stored_runs_and_the_clock():
             raise
         pytest.skip(str(error))
     (row,) = report.overview(dict(zip(names, races)), "").rows
-    assert f"| {' | '.join(row)} |" in (ROOT / "results/summaries/race.md").read_text(encoding="utf-8")
+    assert f"| {' | '.join(row)} |" in PAGE.read_text(encoding="utf-8")
