@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from skewbench.analysis.papers import comparison, costs, published, verdict
+from skewbench.analysis.papers import agreement, comparison, costs, published, verdict
 from skewbench.analysis.papers.comparison import RATES, CellResult
 from skewbench.analysis.papers.published import PublishedCell, PublishedTable
 from skewbench.analysis.papers.tables import data_of, unique
@@ -134,6 +134,13 @@ class Scoreboard:
                 self.results[table.name] = comparison.compare(table, runs)
                 self.scores += scores_of(table, self.results[table.name])
 
+    def accuracies(self) -> list[agreement.Point]:
+        """Returns every published accuracy that has a verdict, also where several read the same runs."""
+        points = []
+        for table in self.tables:
+            points += agreement.points_of(table, self.results.get(table.name, []))
+        return points
+
     def brief(self) -> Block:
         """Returns a row for each paper and dataset that has run, and one for all others."""
         rows, others = [], []
@@ -167,6 +174,8 @@ class Scoreboard:
             block.notes.append(
                 f"{len(shifted)} of the undecided differ significantly from the paper, but perhaps within the margin"
             )
+        if self.accuracies():
+            block.notes.append(f"with the cells that share runs: {agreement.summary(self.accuracies())}")
         return block
 
     def by_table(self) -> Block:

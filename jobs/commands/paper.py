@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from skewbench.analysis.papers import claims, claims_report, comparison, published, tables
+from skewbench.analysis.papers import agreement, claims, claims_report, comparison, published, tables
 from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.report import layout
 from skewbench.jobs.commands import shared
@@ -124,14 +124,20 @@ def show(name: str, cell: str | None, format: str) -> None:
 
 @command.command()
 @click.option("--brief", is_flag=True, help="Print only the counts by paper.")
+@shared.figure
 @format_option
-def scoreboard(brief: bool, format: str) -> None:
-    """Count the published numbers that our stored runs confirm."""
+def scoreboard(brief: bool, figure: Path | None, format: str) -> None:
+    """Count the published numbers that our stored runs confirm.
+
+    The figure sets each published accuracy against ours.
+    """
     board = Scoreboard(comparison.stored_runs())
     if brief:
         layout.show(board.brief(), format=format)
     else:
         layout.show(board.overview(), board.by_table(), board.missing(), format=format)
+    if figure:
+        agreement.draw(board.accuracies(), figure)
 
 
 @command.command("claims")
@@ -140,7 +146,7 @@ def scoreboard(brief: bool, format: str) -> None:
 @shared.jobs_on_all_cores
 @shared.overrides
 @shared.store
-@click.option("--figure", type=click.Path(dir_okay=False, path_type=Path), help="Also draw an SVG, PDF or PNG file.")
+@shared.figure
 @format_option
 def judge_claims(
     names: tuple[str, ...],

@@ -47,7 +47,7 @@ NOT_TO_SET = ("network", "latency", "bandwidth", "skew", "algorithm", "topology"
 @shared.jobs_on_all_cores
 @click.option("--dry-run", is_flag=True, help="Say how long the training would take, and stop.")
 @click.option("--map", "draws_map", is_flag=True, help="Draw who wins over latency and bandwidth, from stored runs.")
-@click.option("--figure", type=click.Path(dir_okay=False, path_type=Path), help="An SVG, PDF or PNG file to draw.")
+@shared.figure
 @click.option("--format", type=click.Choice(layout.FORMATS), default="text", help="Of the table. [text]")
 def command(
     network: str | None,
@@ -83,8 +83,6 @@ def command(
     graph = {"topology": topology} if topology else {}
     guests = [{"algorithm": text} | graph for text in algorithm]
     figure = figure or folder / ("map.svg" if draws_map else "race.svg")
-    if figure.suffix not in (".svg", ".pdf", ".png"):
-        raise Error(f"--figure must end in .svg, .pdf or .png, not {figure}")
 
     if draws_map:
         if network or guests or options or dry_run:

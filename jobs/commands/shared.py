@@ -43,6 +43,13 @@ def check_pattern(_context: click.Context, _option: click.Parameter, pattern: st
     return pattern
 
 
+def check_figure(_context: click.Context, _option: click.Parameter, path: Path | None) -> Path | None:
+    """Rejects a file that is no figure, before the work that it would show."""
+    if path and path.suffix not in (".svg", ".pdf", ".png"):
+        raise Error(f"--figure must end in .svg, .pdf or .png, not {path}")
+    return path
+
+
 def check_overrides(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> list[str]:
     """Rejects a text without an equals sign."""
     for text in texts:
@@ -72,3 +79,9 @@ overrides = click.option(
 )
 store = click.option("--store", is_flag=True, help="Add finished runs to results/stored, and skip stored cases.")
 dry_run = click.option("--dry-run", is_flag=True, help="Print the launch lines, and start nothing.")
+figure = click.option(
+    "--figure",
+    type=click.Path(dir_okay=False, path_type=Path),
+    callback=check_figure,
+    help="An SVG, PDF or PNG file to draw.",
+)

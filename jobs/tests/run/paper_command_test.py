@@ -6,6 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench import Error
+from skewbench.analysis.papers import comparison
+from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.jobs.commands.paper import command
 
 
@@ -28,6 +30,17 @@ def test_show_prints_the_published_number_beside_ours():
 def test_the_brief_scoreboard_is_short():
     lines = paper("scoreboard", "--brief").splitlines()
     assert lines[0].split()[2:5] == ["agree", "off", "undecided"] and len(lines) <= 15
+
+
+def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
+    points = {point.name: point for point in Scoreboard(comparison.stored_runs()).accuracies()}
+    dsgd = points["DSGD, alpha 0.1"]
+    assert (dsgd.published, round(dsgd.ours, 1), dsgd.runs) == (85.974, 86.4, 5)
+    assert "DPA-1G, alpha 0.1" not in points and "all-reduce, alpha 0.1" not in points, "not run, and not published"
+    paper("scoreboard", "--brief", "--figure", str(tmp_path / "figure.svg"))
+    assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
+    with pytest.raises(Error, match="--figure must end in"):
+        paper("scoreboard", "--figure", "figure.xyz")
 
 
 def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):

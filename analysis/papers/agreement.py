@@ -1,0 +1,86 @@
+"""Sets each published accuracy that we ran at full scale against ours, as one figure."""
+
+from __future__ import annotations
+
+import statistics
+from collections import defaultdict
+from dataclasses import dataclass
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.analysis.papers import verdict
+from skewbench.analysis.papers.comparison import CellResult
+from skewbench.analysis.papers.published import PublishedTable
+
+JUDGED = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED)
+FAR = 5  # points of accuracy, from which the figure names a cell
+
+
+@dataclass
+class Point:
+    """A published accuracy and the mean of our seeds, in %."""
+
+    paper: str
+    name: str
+    published: float
+    ours: float
+    failed: int  # runs that diverged or ended at chance level; they count in the mean
+    runs: int
+
+    @property
+    def distance(self) -> float:
+        return abs(self.ours - self.published)
+
+
+def points_of(table: PublishedTable, results: list[CellResult]) -> list[Point]:
+    """Returns a point for each accuracy with a verdict. Of two learning rates it takes the first, the paper's."""
+    points = {}
+    for result in results:
+        cell, judgement = result.cell, result.judgement
+        if judgement.verdict not in JUDGED or not cell.is_accuracy or table.against:
+            continue
+        if cell.published["value"] == "diverged" or cell in points:
+            continue
+        values = list(judgement.values.values())
+        name = f"{cell.row}, {table.axis} {cell.column}"
+        published = float(cell.published["value"])
+        points[cell] = Point(table.paper, name, published, statistics.fmean(values), judgement.failed, len(values))
+    return list(points.values())
+
+
+def summary(points: list[Point]) -> str:
+    """Returns the number of points, which must not be 0, and their median distance from the diagonal."""
+    median = statistics.median(point.distance for point in points)
+    return f"{len(points)} published accuracies, median distance {median:.2f} points"
+
+
+def draw(points: list[Point], path: Path) -> None:
+    """Writes the figure as SVG, PDF or PNG. Raises Error if there is no point."""
+    from skewbench.analysis.figures import figure_style  # Matplotlib is slow to load
+
+    if not points:
+        raise Error("no published accuracy has stored runs at full scale, so there is nothing to draw")
+    by_paper = defaultdict(list)
+    for point in points:
+        by_paper[point.paper].append(point)
+    values = [value for point in points for value in (point.published, point.ours)]
+    ends = (min(values) - 2, max(values) + 2)
+    with figure_style.plt.rc_context(figure_style.STYLE):
+        figure, (axis,), _ = figure_style.panels(1, "published accuracy (%)", width=3.6, height=3.6)
+        axis.plot(ends, ends, color=figure_style.QUIET, linewidth=1)
+        for (paper, own), look in zip(by_paper.items(), figure_style.distinct_looks(len(by_paper))):
+            published, ours = [point.published for point in own], [point.ours for point in own]
+            axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=paper)
+        for point in points:
+            if point.distance >= FAR:
+                place = (point.published, point.ours)
+                axis.annotate(_label(point), place, (6, 0), textcoords="offset points", va="center", fontsize=8)
+        axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title=summary(points))
+        axis.legend(loc="upper left", frameon=True, handlelength=1)
+        figure_style.save(figure, path)
+
+
+def _label(point: Point) -> str:
+    if point.failed:
+        return f"{point.name}: {point.failed} of {point.runs} runs fail"
+    return point.name
