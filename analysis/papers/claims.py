@@ -54,7 +54,7 @@ def stated_cases(file: sweep_file.SweepFile) -> list[StatedCase]:
     algorithms = {options.get("algorithm") for options in stated}
     known = stored.outcomes_of(run for run in stored.runs() if run.config["algorithm"] in algorithms)
     similar = defaultdict(list)
-    for outcome in stored.merge(comparison.own_runs([file.name]), known):
+    for outcome in stored.merge(comparison.own_runs([file.name]).outcomes, known):
         similar[outcome.options["algorithm"], outcome.options["seed"]].append(outcome)
     cases = []
     for options in stated:

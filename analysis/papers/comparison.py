@@ -42,12 +42,21 @@ class CellResult:
     judgement: Judgement
 
 
-def own_runs(sweeps: Iterable[str]) -> list[Outcome]:
-    """Returns the user's finished runs of these sweeps, from results/runs."""
-    outcomes = []
+class FoundRuns(NamedTuple):
+    """Finished runs, and notes on those of the user's that have failed or cannot be read."""
+
+    outcomes: list[Outcome]
+    faults: list[str]
+
+
+def own_runs(sweeps: Iterable[str]) -> FoundRuns:
+    """Returns the user's runs of these sweeps, from results/runs."""
+    outcomes, faults = [], []
     for name in sweeps:
-        outcomes += sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True).cases
-    return [outcome for outcome in outcomes if outcome.finished]
+        results = sweep_cases.load_folder(sweep_cases.RUNS / name, check_build=True)
+        outcomes += [outcome for outcome in results.cases if outcome.finished]
+        faults += results.faults
+    return FoundRuns(outcomes, faults)
 
 
 def stored_runs() -> dict[str, Outcome]:
@@ -64,10 +73,10 @@ def stored_for(table: PublishedTable, outcomes: dict[str, Outcome]) -> dict[str,
     return {name: one for name, one in outcomes.items() if any(task <= one.options.items() for task in tasks)}
 
 
-def runs_of(table: PublishedTable) -> list[Outcome]:
+def runs_of(table: PublishedTable) -> FoundRuns:
     """Returns the stored runs that may belong to a table, and the user's runs of its sweeps."""
     own = own_runs([table.name, *table.variants, table.smoke_name])
-    return stored.merge(own, stored_for(table, stored_runs()))
+    return FoundRuns(stored.merge(own.outcomes, stored_for(table, stored_runs())), own.faults)
 
 
 def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:

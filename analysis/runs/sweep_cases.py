@@ -28,6 +28,7 @@ class SweepResults:
     targets: dict = field(default_factory=dict)  # {skew: target accuracy in %} from the sweep file
     brief: str = ""  # with this caption, the report prints one table only
     next: str = ""  # a command to suggest after the report
+    faults: list[str] = field(default_factory=list)  # those of the notes that tell of unreadable files and failed cases
 
 
 def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
@@ -110,19 +111,29 @@ def collect(
 ) -> SweepResults:
     """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs."""
     runs, skipped = read_folder(folder)
-    notes = [f"not read: {message}" for message in skipped]
-    found = _best_run_per_case(runs, notes)
     now = case_state.Folder(folder)
+    faults = [f"not read: {message}" for message in skipped]
+    if not expected:  # an expected case has its failure as its outcome
+        faults += _failure_notes(now)
+    notes = list(faults)
+    found = _best_run_per_case(runs, notes)
     outcomes = [_outcome_of_case(case, found.pop(case.name, None), now) for case in expected]
     others = list(found.values())
     if others and only_expected:
         notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
-        return SweepResults(name, folder, outcomes, notes)
+        return SweepResults(name, folder, outcomes, notes, faults=faults)
     if others and expected:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
     outcomes += [_outcome_of_run(run, hashes.get(run.case), now) for run in others]
-    return SweepResults(name, folder, outcomes, notes)
+    return SweepResults(name, folder, outcomes, notes, faults=faults)
+
+
+def _failure_notes(now: case_state.Folder) -> list[str]:
+    reasons = now.failures()
+    if not reasons:
+        return []
+    return [f"FAILED without a result: {len(reasons)} of your runs in {paths.relative(now.folder)}, first {reasons[0]}"]
 
 
 def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:

@@ -161,6 +161,11 @@ class Folder:
             return Status("RUNNING", f"job {job.id}")
         return Status("QUEUED", f"job {job.id}")
 
+    def failures(self) -> list[str]:
+        """Returns the reason for each case that has FAILED, whatever sweep it belongs to."""
+        stems = sorted(min(known)[1] for known in self._stems_by_id.values())
+        return [status.reason for status in map(self.state, stems) if status.state == "FAILED"]
+
     def seconds_left(self, states: dict[str, str]) -> float | None:
         """Estimates the time that {stem: state} still needs, from the latest results. None before the first."""
         complete = [stem for stem, state in states.items() if state == "COMPLETE"]

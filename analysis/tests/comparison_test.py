@@ -43,7 +43,7 @@ def write_as_published(write, accuracies, **options):
 
 def compared(name):
     table = published.load_table(name)
-    return table, comparison.compare(table, comparison.runs_of(table))
+    return table, comparison.compare(table, comparison.runs_of(table).outcomes)
 
 
 def row(cell, name=NORMS, block=0):

@@ -158,7 +158,7 @@ def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
 def table_rows(name):
     """Returns {(rate, ROW/COLUMN): {column: text}} of a published table."""
     table = published.load_table(name)
-    results = comparison.compare(table, comparison.runs_of(table))
+    results = comparison.compare(table, comparison.runs_of(table).outcomes)
     return {(result.rate, result.cell.name): tables.judgement_texts(result.judgement) for result in results}
 
 

@@ -115,11 +115,14 @@ def show(name: str, cell: str | None, format: str) -> None:
     Ours come from the stored runs and from your own runs of the table.
     """
     table = published.load_table(name)
-    results = comparison.compare(table, comparison.runs_of(table))
+    found = comparison.runs_of(table)
+    results = comparison.compare(table, found.outcomes)
     if cell:
-        layout.show(tables.cell_block(table, results, cell), format=format)
+        blocks = [tables.cell_block(table, results, cell)]
     else:
-        layout.show(*tables.table_blocks(table, results), format=format)
+        blocks = tables.table_blocks(table, results)
+    blocks[-1].notes = found.faults + blocks[-1].notes
+    layout.show(*blocks, format=format)
 
 
 @command.command()

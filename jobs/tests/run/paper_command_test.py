@@ -8,6 +8,8 @@ from click.testing import CliRunner
 from skewbench import Error
 from skewbench.analysis.papers import comparison
 from skewbench.analysis.papers.scoreboard import Scoreboard
+from skewbench.analysis.runs import sweep_cases
+from skewbench.analysis.tests.fixture import write_file
 from skewbench.jobs.commands.paper import command
 
 
@@ -25,6 +27,17 @@ def test_show_prints_the_published_number_beside_ours():
         "show", "dpa-fashion-mnist", "--format=markdown"
     )
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "DSGD/0.1")
+
+
+def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypatch):
+    monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
+    folder = tmp_path / "qgm-introduction"
+    for stem in ("a-00000001", "b-00000002", "c-00000003"):
+        write_file(folder / f"{stem}.log", "# 2001-01-01T00:00:00Z failed: out of memory")
+    write_file(folder / "c-00000003.h5", "")
+    shown = paper("show", "qgm-introduction", "--format=markdown")
+    assert f"FAILED without a result: 2 of your runs in {folder}, first out of memory; log: {folder}/a-" in shown
+    assert "not read: c-00000003.h5" in shown
 
 
 def test_the_brief_scoreboard_is_short():
