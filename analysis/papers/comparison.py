@@ -21,6 +21,13 @@ SAME, TUNED = "same", "own"
 RATES = {SAME: "the paper's learning rates", TUNED: "learning rates that we tuned"}
 SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 RATE_IN_CASE = re.compile(r"/lr=[^/ ]+")
+# A run may set these although its table does not. Any other option changes what is trained or measured.
+FREE_OPTIONS = {
+    *("lr", "stop-at", "trajectory"),
+    *("device", "kernels", "precision", "exchange", "all-reduce"),
+    *("eval-every", "eval-samples", "eval-full", "eval-workers", "eval-gossip", "eval-own"),
+    *("sample-time", "network", "mean-route", "latency", "bandwidth"),
+}
 
 
 class Departure(NamedTuple):
@@ -86,7 +93,7 @@ def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:
         setups = _runs_by_setup(table, cell, outcomes)
         for rate in RATES:
             if setups[rate]:
-                runs = _closest_setup(cell, setups[rate].values())
+                runs = _closest_setup(table, cell, setups[rate].values())
                 results.append(_judge(table, cell, rate, runs, outcomes))
     return results
 
@@ -148,23 +155,29 @@ def _belongs_to(cell: PublishedCell, outcome: Outcome, replaced: dict) -> bool:
     return True
 
 
-def _closest_setup(cell: PublishedCell, setups: Iterable[dict[int, Outcome]]) -> dict[int, Outcome]:
+def _closest_setup(
+    table: PublishedTable, cell: PublishedCell, setups: Iterable[dict[int, Outcome]]
+) -> dict[int, Outcome]:
     """Prefers the fewest departures from the paper, then the most seeds, and then the latest runs."""
 
     def merit(runs: dict[int, Outcome]) -> tuple:
         latest = max(outcome.run.started for outcome in runs.values())
-        return -len(_departures(cell, runs)), len(runs), latest
+        return -len(_departures(table, cell, runs)), len(runs), latest
 
     return max(setups, key=merit)
 
 
-def _departures(cell: PublishedCell, runs: dict[int, Outcome]) -> list[Departure]:
-    ours = next(iter(runs.values())).options
+def _departures(table: PublishedTable, cell: PublishedCell, runs: dict[int, Outcome]) -> list[Departure]:
+    first = next(iter(runs.values()))
+    ours = first.options
     length_matters = not cell.counts_steps and cell.epoch is None
     found = []
     for option, value in cell.setup.items():
         if (option != "epochs" or length_matters) and not same_value(ours.get(option), value):
             found.append(Departure(option, value, ours.get(option) or "none"))
+    for option in first.named_options:
+        if option not in {*cell.setup, *table.setup, *FREE_OPTIONS}:
+            found.append(Departure(option, "not set", ours[option]))
     return found
 
 
@@ -212,7 +225,7 @@ def _values(table: PublishedTable, cell: PublishedCell, runs: dict, outcomes: li
 
 
 def _judge(table: PublishedTable, cell: PublishedCell, rate: str, runs: dict, outcomes: list[Outcome]) -> CellResult:
-    departures = _departures(cell, runs)
+    departures = _departures(table, cell, runs)
     if cell.is_accuracy and not all(_on_whole_test_set(cell, outcome) for outcome in runs.values()):
         departures.append(Departure("test images", "all", "a subset"))
     values = _values(table, cell, runs, outcomes)

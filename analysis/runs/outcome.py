@@ -53,6 +53,11 @@ class Outcome:
         return full_name(self.case, self.options)
 
     @property
+    def named_options(self) -> list[str]:
+        """The options that the case string has as NAME=VALUE, because they differ from the driver's defaults."""
+        return re.findall(r"/([a-z-]+)=", self.case)
+
+    @property
     def complete(self) -> bool:
         return self.run is not None and self.run.state == "complete"
 
@@ -74,7 +79,7 @@ class Outcome:
         for name, value in (UNSTATED | options).items():
             if not same_value(self.options.get(name), str(value)):
                 return False
-        needed = {"dataset", "algorithm", "topology", "workers", *re.findall(r"/([a-z-]+)=", self.case)}
+        needed = {"dataset", "algorithm", "topology", "workers", *self.named_options}
         return needed <= options.keys()
 
 

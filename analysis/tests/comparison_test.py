@@ -123,6 +123,14 @@ def test_another_set_up_is_shown_and_explained_but_not_compared(write):
     assert "epochs 128" not in text()
 
 
+def test_an_option_that_the_paper_does_not_have_is_another_set_up(write):
+    write_as_published(write, [0.500, 0.501, 0.502], codec="sign", device="cuda")
+    assert row("BSP, GroupNorm/iid") == ["78.9", "50.1 ± 0.10 n=3", "NOT COMPARABLE"]
+    assert "published / ours: codec not set / sign -" in text()
+    write_as_published(write, [0.76, 0.80])
+    assert row("BSP, GroupNorm/iid")[1].startswith("78.0 ±")
+
+
 def test_the_closest_set_up_is_chosen(write):
     write_as_published(write, [0.9, 0.9, 0.9], dataset="fashion_mnist")
     write_as_published(write, [0.76, 0.80])
