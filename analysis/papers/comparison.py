@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 
 from skewbench.analysis.papers import metrics, verdict
-from skewbench.analysis.papers.published import PublishedCell, PublishedTable, table_names
+from skewbench.analysis.papers.published import PublishedCell, PublishedTable, sweep_names
 from skewbench.analysis.papers.verdict import Judgement
 from skewbench.analysis.runs import stored, sweep_cases
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, Outcome, same_value
@@ -67,8 +67,8 @@ def own_runs(sweeps: Iterable[str]) -> FoundRuns:
 
 
 def stored_runs() -> dict[str, Outcome]:
-    """Returns the stored runs of all tables, since two tables may share a case."""
-    return stored.outcomes_of(run for name in table_names() for run in stored.runs(name))
+    """Returns the stored runs of all tables and their variants, since two tables may share a case."""
+    return stored.outcomes_of(run for name in sweep_names() for run in stored.runs(name))
 
 
 def stored_for(table: PublishedTable, outcomes: dict[str, Outcome]) -> dict[str, Outcome]:

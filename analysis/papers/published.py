@@ -99,6 +99,18 @@ def table_names() -> list[str]:
     return [name for name in names if name != "queue" and not name.endswith(".rates")]
 
 
+def sweep_names() -> list[str]:
+    """Returns the names of the sweeps that `paper run` starts at full scale, for all tables."""
+    names = []
+    for name in table_names():
+        names += [name, *_variants_to_run(read_toml(TABLES / f"{name}.toml").get("variant", {}))]
+    return names
+
+
+def _variants_to_run(variants: dict[str, dict]) -> dict[str, dict]:
+    return {name: section for name, section in variants.items() if not section.get("only_in_queue")}
+
+
 def read_csv(path: Path) -> list[dict[str, str]]:
     """Returns the rows of a file of published numbers. Values remain text, because some are `diverged`."""
     with open(path, newline="", encoding="utf-8-sig") as file:
@@ -237,8 +249,7 @@ def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[Sweep
     elif variant:
         sections = {variant: table.variants[variant]}
     else:
-        variants = {key: section for key, section in table.variants.items() if not section.get("only_in_queue")}
-        sections = {name: table.run} | variants
+        sections = {name: table.run} | _variants_to_run(table.variants)
     files = []
     for sweep, section in sections.items():
         content = _sweep_content(table, sweep, section)

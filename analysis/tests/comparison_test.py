@@ -104,6 +104,13 @@ def test_a_cell_lists_its_runs_with_the_ids_that_rerun_takes(write):
         tables.cell_block(*compared(NORMS), "BSP")
 
 
+def test_the_stored_runs_of_a_variant_count(write):
+    (path,) = write_as_published(write, [0.788])
+    stored.add("quagmire-two-workers", read_run(path))
+    path.unlink()
+    assert row("BSP, GroupNorm/iid")[1] == "78.8 n=1"
+
+
 def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
     write_as_published(write, [0.781, 0.782, 0.783], algorithm="gaia", norm="batch", lr="0.002")  # these would agree
     assert row("Gaia, BatchNorm/iid") == ["78.2", "78.2 ± 0.10 n=3", "NO VERDICT"]
