@@ -12,6 +12,7 @@ import numpy as np
 from skewbench.analysis.report.layout import bytes_text, time_text
 from skewbench.analysis.runs.outcome import NOT_PART_OF_A_CASE, STATES, Outcome
 from skewbench.analysis.runs.results_file import Run
+from skewbench.analysis.sweeps.case import LAUNCH
 
 METRICS = {
     "mean": "mean worker",
@@ -247,7 +248,10 @@ def _row_options(cases: list[Outcome]) -> list[str]:
         for name, value in case.options.items():
             values[name].add(value)
     # A run from before an option existed differs from every case whose string names that option.
+    # So does a case without a launch setting from one that has it.
     for name in values:
+        if name in LAUNCH and any(name not in case.options for case in cases):
+            values[name].add("")
         is_named = any(f"/{name}=" in case.case for case in cases)
         if is_named and any(case.run is not None and name not in case.options for case in cases):
             values[name].add("")

@@ -166,6 +166,12 @@ def test_strong_and_weak_scaling_are_relative_to_the_fewest_ranks(runs):
     ]
 
 
+def test_runs_with_and_without_a_launch_setting_are_not_averaged(runs):
+    runs.write(GOOD)
+    runs.write(GOOD, {"mpi": "tcp"})
+    assert [row.options["mpi"] for row in runs.grid().rows] == ["", "tcp"]
+
+
 def test_oversubscribed_times_are_marked(runs):
     runs.write(oversubscribed="yes")
     assert runs.cell().cost_text(80, "measured") == "8.00 s*"
