@@ -82,4 +82,4 @@ def main() -> None:
     except Error as error:
         sys.exit(f"skewbench: {error}")
     except OSError as error:
-        sys.exit(f"skewbench: {error.filename or 'system error'}: {error.strerror}")
+        sys.exit(f"skewbench: {error.filename or 'system error'}: {error.strerror or error}")

@@ -63,7 +63,7 @@ def stored_without_driver(file: sweep_file.SweepFile) -> dict[str, Outcome]:
     """Returns those of stored.outcomes() that a sweep file states. It needs no driver, data or tuned rates."""
     by_algorithm = collections.defaultdict(list)
     for options in file.stated_cases():
-        by_algorithm[options.get("algorithm")].append(options)
+        by_algorithm[str(options.get("algorithm"))].append(options)
     matching = {}
     for name, outcome in stored.outcomes().items():
         if any(outcome.is_stated_by(options) for options in by_algorithm[outcome.options["algorithm"]]):

@@ -3,6 +3,7 @@
 import pytest
 
 from skewbench import Error, paths
+from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.sweeps import sweep_file
 
 TUNED = {
@@ -64,3 +65,9 @@ def test_a_network_in_the_current_folder_is_found_where_its_case_starts(tmp_path
     (case,) = sweep_file.SweepFile({"name": "s", "reason": "r", "grid": [{"network": stated}]}).sweep().cases
     assert f"file:{tmp_path}/links.csv" in case.program(tmp_path)
     assert "/network=file:links.csv@" in case.text
+
+
+def test_a_report_names_a_list_of_algorithms_in_the_defaults(no_runs):
+    content = {"name": "s", "reason": "r", "defaults": {"algorithm": ["d2", "sgp"]}, "grid": [{"seed": 1}]}
+    with pytest.raises(Error, match="lists belong in"):
+        sweep_cases.load_sweep(sweep_file.SweepFile(content))

@@ -117,6 +117,8 @@ def _options(overrides: list[str], model: str | None, task: str | None) -> dict:
     for name in NOT_TO_SET:
         if name in options:
             raise Error(f"--set cannot change '{name}', which the race or its entrants set; see --help")
+    if not options.get("workers", "1").isdecimal():
+        raise Error(f"--set workers needs a whole number, not '{options['workers']}'")
     return options | {name: value for name, value in (("model", model), ("task", task)) if value}
 
 

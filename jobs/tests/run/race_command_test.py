@@ -11,6 +11,7 @@ from skewbench.analysis.report import race as report
 from skewbench.analysis.runs import stored
 from skewbench.analysis.runs.results_file import read_run
 from skewbench.analysis.sweeps import driver, sweep_file
+from skewbench.jobs.commands.race import command
 from skewbench.jobs.run import launch, race
 from skewbench.paths import ROOT, program
 
@@ -98,6 +99,11 @@ def test_each_seed_of_sampled_rounds_has_its_own_times(tmp_path, monkeypatch):
     ((entrant,),) = race.results(file, [race.Network("edge", "edge")], target=101)
     np.testing.assert_array_equal(entrant.runs[1].seconds, real.seconds("virtual"))
     assert entrant.runs[0].seconds[-1] != entrant.runs[1].seconds[-1]
+
+
+def test_several_numbers_of_workers_are_refused():
+    with pytest.raises(Error, match="a whole number, not '8,16'"):
+        command.main(["--set", "workers=8,16"])
 
 
 def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
