@@ -54,6 +54,8 @@ def run(
     """
     if cluster and store:
         raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
+    if cluster and (ranks or jobs > 1):
+        raise click.UsageError("--ranks and --jobs are for this machine; with --cluster, its file sets them")
     parts = papers.table_parts(name, smoke, tune, only, overrides, needs_gpu_here=not (cluster or dry_run))
     if cluster:
         papers.submit_table(parts, cluster, dry_run)
@@ -165,6 +167,8 @@ def judge_claims(
     NAME is a file of jobs/claims, without .toml. The verdicts come from the
     stored runs and your own, and need no dataset.
     """
+    if not run and (jobs or overrides or store):
+        raise click.UsageError("--jobs, --set and --store need --run")
     runner = Runner(Settings(jobs or launch.cores(), store=store))
     if run:
         papers.run_claims(runner, claims.files(names), overrides)

@@ -65,3 +65,8 @@ def test_claims_need_no_programs_and_draw_a_figure(cli, tmp_path):
 def test_an_unknown_claim_is_refused_with_the_known_ones():
     with pytest.raises(Error, match="unknown claim 'stream'; known: .*streams"):
         paper("claims", "stream")
+
+
+def test_options_that_would_be_ignored_are_refused():
+    assert "need --run" in paper("claims", "streams", "--set", "workers=4")
+    assert "for this machine" in paper("run", "relaysum-figure2", "--cluster", "my.toml", "--ranks", "4")
