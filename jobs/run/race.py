@@ -24,7 +24,7 @@ from skewbench.analysis.graphs import by_delay, programs
 from skewbench.analysis.report import race
 from skewbench.analysis.report.race import Entrant
 from skewbench.analysis.runs import stored, sweep_cases
-from skewbench.analysis.runs.results_file import Run, read_run
+from skewbench.analysis.runs.results_file import SHARE, Run, read_run
 from skewbench.analysis.sweeps import driver, file_names
 from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import SweepFile
@@ -269,7 +269,7 @@ def _time_stored(runs: list[tuple[Case, Run]], networks: list[Network], target: 
     """Returns {case name: {value of --network: virtual seconds of its evaluations}}, at least to last_needed()."""
     groups = collections.defaultdict(list)  # runs that send the same messages
     for case, run in runs:
-        ignored = ("lr",) if "share_of_updates" in run.recorded else ("lr", "seed")  # the seed chooses who takes part
+        ignored = ("lr",) if SHARE in run.recorded else ("lr", "seed")  # the seed chooses who takes part
         messages = tuple(value for name, value in case.config.items() if name not in ignored)
         groups[messages].append((case, run))
     with ThreadPoolExecutor(launch.cores()) as pool:

@@ -304,7 +304,7 @@ def submit_sweep(sweep: Sweep, cluster_path: str | Path, dry_run: bool = False, 
     Results go to `folder`, by default results/runs/NAME. A dry run prints the jobs, and writes nothing.
     """
     cluster = read_cluster(cluster_path)
-    folder = Path(folder or WORK / "results/runs" / sweep.name).resolve()
+    folder = Path(folder or sweep_cases.RUNS / sweep.name).resolve()
     now = case_state.Folder(folder)
     due = [case for case in sweep.cases if now.state(now.find(case))[0] in case_state.DUE]
     for sentence in sweep_cases.missing_models(folder, sweep.cases):
