@@ -23,7 +23,7 @@ GPU = "A100"
 DATA = {
     "cifar10": "skewbench data fetch cifar10",
     "cifar100": "skewbench data fetch cifar100",
-    "file:imagenet.h5": "your own copy of ImageNet (partitions/README.md)",
+    "file:imagenet.h5": "your own copy of ImageNet (partitions/own_images.md)",
     "own": "see bench/python/examples/README.md",
 }
 FEWEST_CELLS_ON_ONE_SIDE = 5  # fewer often lie on one side of the paper by chance
