@@ -90,6 +90,11 @@ def _measure(cell: PublishedCell) -> str:
     return "step count" if cell.counts_steps else "saving"
 
 
+def _paper_and_data(score: CellScore) -> str:
+    """Leaves out the paper's year, so that the table fits 80 columns."""
+    return f"{score.table.paper.partition(',')[0]}: {data_of(score.cell)}"
+
+
 def _grouped(scores: Iterable[CellScore], key: Callable[[CellScore], str]) -> dict[str, list[CellScore]]:
     groups = defaultdict(list)
     for score in scores:
@@ -144,7 +149,7 @@ class Scoreboard:
     def brief(self) -> Block:
         """Returns a row for each paper and dataset that has run, and one for all others."""
         rows, others = [], []
-        for label, scores in _grouped(self.scores, lambda one: f"{one.table.paper}: {data_of(one.cell)}").items():
+        for label, scores in _grouped(self.scores, _paper_and_data).items():
             if any(score.by_rate for score in scores):
                 rows.append([label, *_counts(scores)])
             else:
