@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import statistics
 from collections import defaultdict
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from skewbench.analysis.papers.published import PublishedTable
 
 JUDGED = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED)
 FAR = 5  # points of accuracy, from which the figure names a cell
+LINE = 0.035  # the height of such a name, as a part of the axis
 
 
 @dataclass
@@ -71,10 +73,11 @@ def draw(points: list[Point], path: Path) -> None:
         for (paper, own), look in zip(by_paper.items(), figure_style.distinct_looks(len(by_paper))):
             published, ours = [point.published for point in own], [point.ours for point in own]
             axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=paper)
-        for point in points:
+        span, height = ends[1] - ends[0], -math.inf
+        for point in sorted(points, key=lambda point: point.ours):
             if point.distance >= FAR:
-                place = (point.published, point.ours)
-                axis.annotate(_label(point), place, (6, 0), textcoords="offset points", va="center", fontsize=8)
+                height = max(point.ours, height + LINE * span)  # above the label before it
+                axis.text(point.published + 0.025 * span, height, _label(point), va="center", fontsize=8)
         axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title=summary(points))
         axis.legend(loc="upper left", frameon=True, handlelength=1)
         figure_style.save(figure, path)
