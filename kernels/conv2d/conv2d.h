@@ -29,7 +29,7 @@ struct Problem {
   int64_t y_size(int64_t n) const { return n * p() * q() * k; }
   /// 2 x multiply-adds, taps that fall on the padding included. Each of the two gradients costs the same.
   double flops_forward(int64_t n) const;
-  /// A lower bound for all versions: excludes taps on the padding and, for 3x3 at stride 1, the work that Winograd's algorithm saves.
+  /// A lower bound for all versions: excludes taps on the padding and, for 3x3 and 5x5 at stride 1, the work that Winograd's algorithm saves.
   double least_flops_forward(int64_t n) const;
   /// Throws Error unless all extents are positive, 0 <= pad < min(r, s), the filter fits into the padded image and
   /// no tensor of one image exceeds 2^31 elements.
@@ -133,6 +133,7 @@ struct HostKernel {
 extern const HostKernel few_channels;  ///< conv2d_few_channels.cc
 extern const HostKernel winograd_2x2;  ///< conv2d_winograd.cc
 extern const HostKernel winograd_4x4;
+extern const HostKernel winograd_4x4_5x5;
 extern const HostKernel register_blocks;  ///< conv2d_register_blocks.cc
 extern const HostKernel sample_lanes;     ///< conv2d_sample_lanes.cc
 

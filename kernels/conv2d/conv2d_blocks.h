@@ -91,22 +91,44 @@ inline void gradient_block(const Problem& problem, int64_t rows, const float* x,
   });
 }
 
-/// Calls visit(index in [k][r*s*c], index in [k / block][r*s*c][block]) for each filter element, in cache-sized pieces.
-template <class Visit>
-void for_filter_in_blocks(const Problem& problem, int64_t block, Visit visit) {
-  constexpr int64_t kPiece = 64;
+/// to[column * to_pitch + row] = from[row * from_pitch + column]
+inline void transpose(int64_t rows, int64_t columns, const float* from, int64_t from_pitch, float* to, int64_t to_pitch) {
+#ifdef __AVX2__
+  if (rows >= 8 && columns >= 4) {
+    for (int64_t i = 0; i < rows; i += 8)
+      for (int64_t j = 0; j < columns; j += 4) {
+        const int64_t row = std::min(i, rows - 8), column = std::min(j, columns - 4);  // the last block overlaps
+        const float* const block = from + row * from_pitch + column;
+        __m256 in[4];
+        lanes::unrolled<4>([&](auto r) { in[r] = _mm256_loadu2_m128(block + (r + 4) * from_pitch, block + r * from_pitch); });
+        const __m256 a = _mm256_unpacklo_ps(in[0], in[1]), b = _mm256_unpacklo_ps(in[2], in[3]);
+        const __m256 c = _mm256_unpackhi_ps(in[0], in[1]), d = _mm256_unpackhi_ps(in[2], in[3]);
+        float* const out = to + column * to_pitch + row;
+        lanes::store(out, _mm256_shuffle_ps(a, b, 0x44));
+        lanes::store(out + to_pitch, _mm256_shuffle_ps(a, b, 0xEE));
+        lanes::store(out + 2 * to_pitch, _mm256_shuffle_ps(c, d, 0x44));
+        lanes::store(out + 3 * to_pitch, _mm256_shuffle_ps(c, d, 0xEE));
+      }
+    return;
+  }
+#endif
+  for (int64_t row = 0; row < rows; ++row)
+    for (int64_t column = 0; column < columns; ++column) to[column * to_pitch + row] = from[row * from_pitch + column];
+}
+
+/// filter [k][r*s*c] -> blocks [k / block][r*s*c][block]
+inline void block_filter(const Problem& problem, int64_t block, const float* filter, float* blocks) {
   const int64_t taps = problem.r * problem.s * problem.c;
   for (int64_t first = 0; first < problem.k; first += block)
-    for (int64_t piece = 0; piece < taps; piece += kPiece)
-      for (int64_t k = 0; k < block; ++k)
-        for (int64_t tap = piece; tap < std::min(piece + kPiece, taps); ++tap)
-          visit((first + k) * taps + tap, first * taps + tap * block + k);
+    transpose(block, taps, filter + first * taps, taps, blocks + first * taps, block);
 }
 
 /// Writes dfilter [k,r,s,c] and dbias [k] (may be null) from the blocked sums.
 inline void store_sums(const Problem& problem, int64_t block, const float* gradient, const float* bias_gradient, float* dfilter,
                        float* dbias) {
-  for_filter_in_blocks(problem, block, [=](int64_t to, int64_t from) { dfilter[to] = gradient[from]; });
+  const int64_t taps = problem.r * problem.s * problem.c;
+  for (int64_t first = 0; first < problem.k; first += block)
+    transpose(taps, block, gradient + first * taps, block, dfilter + first * taps, taps);
   if (dbias)
     for (int64_t k = 0; k < problem.k; ++k) dbias[k] = bias_gradient[k];
 }

@@ -127,7 +127,7 @@ bool takes(const Problem& problem) {
 // KRSC -> RSCK
 void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& rsck) {
   rsck.resize(std::size_t(problem.filter_size()));
-  for_filter_in_blocks(problem, problem.k, [&](int64_t from, int64_t to) { rsck[std::size_t(to)] = filter[from]; });
+  block_filter(problem, problem.k, filter, rsck.data());
 }
 
 void forward(const Problem& problem, int64_t n, const float* x, const float* rsck, const float* bias, bool relu, float* y) {

@@ -2,6 +2,7 @@
 // they were measured to be faster (host_kernel_for()).
 #include "kernels/base/aligned.h"
 #include "kernels/conv2d/conv2d.h"
+#include "kernels/conv2d/conv2d_blocks.h"
 #include "kernels/products/dnnl_support.h"
 
 #include <list>
@@ -84,21 +85,23 @@ Problem rotated_problem(const Problem& problem) {
   return {problem.p(), problem.q(), problem.k, problem.c, problem.r, problem.s, 1, problem.r - 1 - problem.pad};
 }
 
-/// KRSC -> CRSK, rotated by 180 degrees.
-AlignedVector<float> rotate_filter(const Problem& problem, const float* filter) {
+/// KRSC -> CRSK, rotated by 180 degrees. The result lasts until this thread's next call.
+const float* rotate_filter(const Problem& problem, const float* filter) {
+  constexpr int64_t kRows = 16;               // of the filter at a time, which fills whole cache lines of the result
+  thread_local AlignedVector<float> rotated;  // page faults on a fresh array would cost more than the rotation
+  if (std::ssize(rotated) < problem.filter_size()) rotated.resize(static_cast<std::size_t>(problem.filter_size()));
   const int64_t taps = problem.r * problem.s, c = problem.c, k = problem.k;
-  AlignedVector<float> turned(static_cast<std::size_t>(problem.filter_size()));
-  for (int64_t out = 0; out < c; ++out)
-    for (int64_t tap = 0; tap < taps; ++tap)
-      for (int64_t in = 0; in < k; ++in)
-        turned[static_cast<std::size_t>((out * taps + taps - 1 - tap) * k + in)] = filter[(in * taps + tap) * c + out];
-  return turned;
+  for (int64_t tap = 0; tap < taps; ++tap)
+    for (int64_t first = 0; first < k; first += kRows)
+      transpose(std::min(kRows, k - first), c, filter + (first * taps + tap) * c, taps * c, rotated.data() + (taps - 1 - tap) * k + first,
+                taps * k);
+  return rotated.data();
 }
 
 }  // namespace
 
 const HostKernel* host_kernel_for(const Problem& problem) {
-  for (const HostKernel* version : {&few_channels, &winograd_4x4, &winograd_2x2, &register_blocks, &sample_lanes})
+  for (const HostKernel* version : {&few_channels, &winograd_4x4, &winograd_2x2, &winograd_4x4_5x5, &register_blocks, &sample_lanes})
     if (version->takes(problem)) return version;
   return nullptr;
 }
@@ -250,7 +253,7 @@ void run_host(const BackwardInput& a) {
   if (state.own && state.own->backward_input) return state.own->backward_input(state.problem, a.n, a.dy, a.filter, a.dx);
   if (state.own && state.own->rotates_filter) {
     const Problem turned = rotated_problem(state.problem);
-    if (!state.own_rotated_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter).data(), state.own_rotated);
+    if (!state.own_rotated_current) state.own->lay_out_filter(turned, rotate_filter(state.problem, a.filter), state.own_rotated);
     state.own_rotated_current = true;
     return state.own->forward(turned, a.n, a.dy, state.own_rotated.data(), nullptr, false, a.dx);
   }

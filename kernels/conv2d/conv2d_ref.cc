@@ -18,7 +18,8 @@ double Problem::least_flops_forward(int64_t n) const {
     }
     return double(pairs);
   };
-  const double saved = r == 3 && s == 3 && stride == 1 ? 36.0 / 16 : 1;  // conv2d_winograd.cc
+  double saved = 1;
+  if (stride == 1 && r == s && (r == 3 || r == 5)) saved = double(4 * r * 4 * r) / double((r + 3) * (r + 3));  // F(4x4, r x r)
   return 2.0 / saved * double(n) * on_image(p(), r, h) * on_image(q(), s, w) * double(c) * double(k);
 }
 

@@ -31,7 +31,7 @@ bool takes(const Problem& problem) {
 
 void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& blocks) {
   blocks.resize(std::size_t(problem.filter_size()));
-  for_filter_in_blocks(problem, kBlock, [&](int64_t from, int64_t to) { blocks[std::size_t(to)] = filter[from]; });
+  block_filter(problem, kBlock, filter, blocks.data());
 }
 
 void forward(const Problem& problem, int64_t n, const float* x, const float* blocks, const float* bias, bool relu, float* y) {

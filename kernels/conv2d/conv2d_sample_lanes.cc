@@ -7,6 +7,7 @@
 #include "kernels/base/aligned.h"
 #include "kernels/base/lanes.h"
 #include "kernels/conv2d/conv2d.h"
+#include "kernels/conv2d/conv2d_blocks.h"
 
 #include <algorithm>
 #include <span>
@@ -22,31 +23,6 @@ using lanes::store;
 constexpr int64_t kSamples = 8;
 using Samples = lanes::Float<kSamples>;  // one value per sample
 using Offsets = std::vector<int64_t>;
-
-/// to[column * to_pitch + row] = from[row * from_pitch + column]
-void transpose(int64_t rows, int64_t columns, const float* from, int64_t from_pitch, float* to, int64_t to_pitch) {
-#ifdef __AVX2__
-  if (rows >= 8 && columns >= 4) {
-    for (int64_t i = 0; i < rows; i += 8)
-      for (int64_t j = 0; j < columns; j += 4) {
-        const int64_t row = std::min(i, rows - 8), column = std::min(j, columns - 4);  // the last block overlaps
-        const float* const block = from + row * from_pitch + column;
-        __m256 in[4];
-        lanes::unrolled<4>([&](auto r) { in[r] = _mm256_loadu2_m128(block + (r + 4) * from_pitch, block + r * from_pitch); });
-        const __m256 a = _mm256_unpacklo_ps(in[0], in[1]), b = _mm256_unpacklo_ps(in[2], in[3]);
-        const __m256 c = _mm256_unpackhi_ps(in[0], in[1]), d = _mm256_unpackhi_ps(in[2], in[3]);
-        float* const out = to + column * to_pitch + row;
-        store(out, _mm256_shuffle_ps(a, b, 0x44));
-        store(out + to_pitch, _mm256_shuffle_ps(a, b, 0xEE));
-        store(out + 2 * to_pitch, _mm256_shuffle_ps(c, d, 0x44));
-        store(out + 3 * to_pitch, _mm256_shuffle_ps(c, d, 0xEE));
-      }
-    return;
-  }
-#endif
-  for (int64_t row = 0; row < rows; ++row)
-    for (int64_t column = 0; column < columns; ++column) to[column * to_pitch + row] = from[row * from_pitch + column];
-}
 
 /// Up to eight images as [h + 2 pad][w + 2 pad][c][kSamples]. The padding and the lanes without a sample start as zero.
 class Interleaved {

@@ -128,6 +128,13 @@ const Case kCases[] = {
     {1, {4, 4, 16, 32, 3, 3, 1, 1}},
     {2, {10, 14, 16, 16, 3, 3, 1, 0}},
     {2, {6, 10, 16, 16, 3, 3, 1, 2}},
+    // 5x5 with 8x8 input patches: LeNet on CIFAR-10 with a strip that ends mid-image, other paddings, and sides that it leaves to oneDNN
+    {2, {16, 16, 32, 32, 5, 5, 1, 2}},
+    {7, {8, 8, 32, 64, 5, 5, 1, 2}},
+    {1, {12, 16, 16, 32, 5, 5, 1, 0}},
+    {1, {8, 8, 32, 16, 5, 5, 1, 4}},
+    {1, {4, 4, 16, 16, 5, 5, 1, 2}},
+    {1, {8, 9, 16, 16, 5, 5, 1, 2}},
     // few input channels: first layers, all remainders of a row of outputs
     {1, {28, 28, 1, 32, 5, 5, 1, 2}},
     {3, {28, 28, 1, 16, 5, 5, 1, 2}},

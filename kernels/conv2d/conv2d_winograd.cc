@@ -1,15 +1,16 @@
-// 3x3 convolution by Winograd's F(2x2, 3x3) and F(4x4, 3x3). An (m + 2) x (m + 2) input patch gives m x m outputs with (m + 2)^2 products
-// per channel pair instead of 9 m^2: 16 instead of 36, or 36 instead of 144.
+// Convolution by Winograd's F(2x2, 3x3), F(4x4, 3x3) and F(4x4, 5x5). With r x r taps, an input patch of side a = m + r - 1 gives m x m
+// outputs with a^2 products per channel pair instead of (m r)^2: 16 instead of 36, 36 instead of 144, or 64 instead of 400.
 //
 //   outputs = A' [(G filter G') * (B' patch B)] A       * element by element, summed over the input channels
 //
-// A strip of patches is transformed into (m + 2)^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k], and the products
+// A strip of patches is transformed into a^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k], and the products
 // are transformed into outputs. The filter gradient is G' [(A dy A') * (B' patch B)] G, summed over patches. The products run as 1x1
 // convolutions on the blocks of register_blocks. A, B and G follow from the Toom-Cook interpolation points.
 //
 // Numerics: the transforms round sums of adjacent inputs. Outputs sum over channels, and the gradient over a strip's patches, then over
 // strips. Deterministic. NaNs and rounding errors spread to all outputs of a patch. A 4-tap output at the edge of a 4x4 image is off by up
-// to 45 epsilons relative to its terms, and interior outputs of larger images by less than 16.
+// to 45 epsilons relative to its terms, and interior outputs of larger images by less than 16. With 5x5 taps the tests allow 256.
+// A 4x4 image would exceed that in the filter gradient, and is left to oneDNN.
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/conv2d/conv2d_blocks.h"
 
@@ -23,9 +24,12 @@ using lanes::load;
 using lanes::store;
 using lanes::unrolled;
 
-// One-dimensional transforms: inputs() is B', outputs() is A', slopes() is A, filter() is G, and gradient() is G'.
-struct Two {  // points 0, 1, -1, so all factors are powers of two
-  static constexpr int64_t kOutputs = 2, kPatches = 48;
+SKEWBENCH_INLINE Lanes fma(float factor, Lanes x, Lanes addend) { return lanes::fma(lanes::broadcast<Lanes>(factor), x, addend); }
+
+// One-dimensional transforms, named by outputs and taps.
+// inputs() is B', outputs() is A', slopes() is A, filter() is G, and gradient() is G'.
+struct TwoByThree {  // points 0, 1, -1, so all factors are powers of two
+  static constexpr int64_t kOutputs = 2, kTaps = 3, kPatches = 48, kLeastSide = 2;
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
     t[0] = x[0] - x[2], t[1] = x[1] + x[2], t[2] = x[2] - x[1], t[3] = x[1] - x[3];
   }
@@ -43,8 +47,8 @@ struct Two {  // points 0, 1, -1, so all factors are powers of two
   }
 };
 
-struct Four {  // points 0, p, -p, q, -q, chosen to minimise the error
-  static constexpr int64_t kOutputs = 4, kPatches = 24;
+struct FourByThree {  // points 0, p, -p, q, -q, chosen to minimise the error
+  static constexpr int64_t kOutputs = 4, kTaps = 3, kPatches = 24, kLeastSide = 4;
   static constexpr float p = 0.75f, q = 1.5f, pp = p * p, qq = q * q;
   static constexpr float of_0 = 1 / (pp * qq), of_p = 1 / (2 * pp * (pp - qq)), of_q = 1 / (2 * qq * (qq - pp));
   SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
@@ -83,8 +87,59 @@ struct Four {  // points 0, p, -p, q, -q, chosen to minimise the error
   }
 };
 
+struct FourByFive {  // points 0, 1, -1, 2, -2, 1/2, -1/2
+  static constexpr int64_t kOutputs = 4, kTaps = 5, kPatches = 24, kLeastSide = 8;
+  static constexpr float of_1 = -2.0f / 9, of_2 = 1.0f / 90, of_half = 32.0f / 45;
+  SKEWBENCH_INLINE static void inputs(const Lanes* x, Lanes* t) {
+    const Lanes even_1 = fma(-4.25f, x[4], x[6] + x[2]), odd_1 = fma(-4.25f, x[3], x[5] + x[1]);
+    const Lanes even_2 = fma(0.25f, x[2], fma(-1.25f, x[4], x[6])), odd_2 = fma(0.25f, x[1], fma(-1.25f, x[3], x[5]));
+    const Lanes even_half = fma(4, x[2], fma(-5, x[4], x[6])), odd_half = fma(4, x[1], fma(-5, x[3], x[5]));
+    t[0] = fma(5.25f, x[4] - x[2], x[0] - x[6]);
+    t[1] = even_1 + odd_1, t[2] = even_1 - odd_1;
+    t[3] = fma(2, odd_2, even_2), t[4] = fma(-2, odd_2, even_2);
+    t[5] = fma(0.5f, odd_half, even_half), t[6] = fma(-0.5f, odd_half, even_half);
+    t[7] = fma(5.25f, x[3] - x[5], x[7] - x[1]);
+  }
+  SKEWBENCH_INLINE static void outputs(const Lanes* t, Lanes* y) {
+    const Lanes even_1 = t[1] + t[2], even_2 = t[3] + t[4], even_half = t[5] + t[6];
+    const Lanes odd_1 = t[1] - t[2], odd_2 = t[3] - t[4], odd_half = t[5] - t[6];
+    y[0] = (t[0] + even_1) + (even_2 + even_half);
+    y[1] = fma(0.5f, odd_half, fma(2, odd_2, odd_1));
+    y[2] = fma(0.25f, even_half, fma(4, even_2, even_1));
+    y[3] = fma(0.125f, odd_half, fma(8, odd_2, odd_1 + t[7]));
+  }
+  SKEWBENCH_INLINE static void slopes(const Lanes* dy, Lanes* t) {
+    const Lanes even_1 = dy[0] + dy[2], even_2 = fma(4, dy[2], dy[0]), even_half = fma(0.25f, dy[2], dy[0]);
+    const Lanes odd_1 = dy[1] + dy[3], odd_2 = fma(4, dy[3], dy[1]), odd_half = fma(0.25f, dy[3], dy[1]);
+    t[0] = dy[0];
+    t[1] = even_1 + odd_1, t[2] = even_1 - odd_1;
+    t[3] = fma(2, odd_2, even_2), t[4] = fma(-2, odd_2, even_2);
+    t[5] = fma(0.5f, odd_half, even_half), t[6] = fma(-0.5f, odd_half, even_half);
+    t[7] = dy[3];
+  }
+  SKEWBENCH_INLINE static void filter(const Lanes* g, Lanes* t) {
+    const Lanes even_1 = (g[0] + g[2]) + g[4], odd_1 = g[1] + g[3];
+    const Lanes even_2 = fma(16, g[4], fma(4, g[2], g[0])), odd_2 = fma(4, g[3], g[1]);
+    const Lanes even_half = fma(0.0625f, g[4], fma(0.25f, g[2], g[0])), odd_half = fma(0.25f, g[3], g[1]);
+    t[0] = g[0];
+    t[1] = of_1 * (even_1 + odd_1), t[2] = of_1 * (even_1 - odd_1);
+    t[3] = of_2 * fma(2, odd_2, even_2), t[4] = of_2 * fma(-2, odd_2, even_2);
+    t[5] = of_half * fma(0.5f, odd_half, even_half), t[6] = of_half * fma(-0.5f, odd_half, even_half);
+    t[7] = g[4];
+  }
+  SKEWBENCH_INLINE static void gradient(const Lanes* t, Lanes* g) {
+    const Lanes even_1 = of_1 * (t[1] + t[2]), even_2 = of_2 * (t[3] + t[4]), even_half = of_half * (t[5] + t[6]);
+    const Lanes odd_1 = of_1 * (t[1] - t[2]), odd_2 = of_2 * (t[3] - t[4]), odd_half = of_half * (t[5] - t[6]);
+    g[0] = (t[0] + even_1) + (even_2 + even_half);
+    g[1] = fma(0.5f, odd_half, fma(2, odd_2, odd_1));
+    g[2] = fma(0.25f, even_half, fma(4, even_2, even_1));
+    g[3] = fma(0.125f, odd_half, fma(8, odd_2, odd_1));
+    g[4] = fma(0.0625f, even_half, fma(16, even_2, even_1 + t[7]));
+  }
+};
+
 template <class Form>
-constexpr int64_t kSide = Form::kOutputs + 2;
+constexpr int64_t kSide = Form::kOutputs + Form::kTaps - 1;
 template <class Form>
 constexpr int64_t kPoints = kSide<Form> * kSide<Form>;
 
@@ -165,28 +220,32 @@ class Strips {
   float* points_;
 };
 
-// Measured on an AMD EPYC 7003 with AVX2 (README.md): Two is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
-// directions, and gains with the channel count. Four is 1.2 to 1.6 times as fast as Two. AVX-512 was not measured and uses oneDNN.
+// Measured on an AMD EPYC 7003 with AVX2 (README.md): TwoByThree is 1.1 to 2 times as fast as oneDNN and register_blocks in all three
+// directions, and gains with the channel count. FourByThree is another 1.2 to 1.6 times as fast. FourByFive is 2 to 4 times as fast as
+// oneDNN in the forward pass of LeNet on CIFAR-10. AVX-512 was not measured and uses oneDNN.
 template <class Form>
 bool takes(const Problem& problem) {
-  return kIsMeasured && problem.r == 3 && problem.s == 3 && problem.stride == 1 && problem.c % kBlock == 0 && problem.k % kBlock == 0 &&
-         problem.p() % Form::kOutputs == 0 && problem.q() % Form::kOutputs == 0 && problem.h % Form::kOutputs == 0 &&
-         problem.w % Form::kOutputs == 0;  // outputs of the input gradient
+  if (!kIsMeasured || problem.r != Form::kTaps || problem.s != Form::kTaps || problem.stride != 1) return false;
+  if (problem.c % kBlock != 0 || problem.k % kBlock != 0) return false;
+  for (const int64_t side : {problem.p(), problem.q(), problem.h, problem.w})  // h and w are the outputs of the input gradient
+    if (side % Form::kOutputs != 0 || side < Form::kLeastSide) return false;
+  return true;
 }
 
 /// [kPoints][k / kBlock][c][kBlock]
 template <class Form>
 void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& points) {
-  const int64_t c = problem.c, matrix = c * problem.k;
+  constexpr int64_t r = Form::kTaps;
+  const int64_t c = problem.c, matrix = apart(c, problem.k);
   points.resize(std::size_t(kPoints<Form> * matrix));
-  float* const blocks = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][3][3][c][kBlock]
-  for_filter_in_blocks(problem, kBlock, [&](int64_t from, int64_t to) { blocks[to] = filter[from]; });
+  float* const blocks = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
+  block_filter(problem, kBlock, filter, blocks);
   for (int64_t first_k = 0; first_k < problem.k; first_k += kBlock)
     for (int64_t at = 0; at < c * kBlock; at += kLanes) {
-      const float* from = blocks + first_k * 9 * c + at;
+      const float* from = blocks + first_k * r * r * c + at;
       float* to = points.data() + first_k * c + at;
-      transform<3, kSide<Form>, Form::filter>(
-          [=](int64_t y, int64_t x) { return load<Lanes>(from + (3 * y + x) * c * kBlock); },
+      transform<r, kSide<Form>, Form::filter>(
+          [=](int64_t y, int64_t x) { return load<Lanes>(from + (r * y + x) * c * kBlock); },
           [=](int64_t y, int64_t x, Lanes value) { store(to + (y * kSide<Form> + x) * matrix, value); });
     }
 }
@@ -205,8 +264,9 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
         for (int64_t tile = 0; tile < count; tile += kTile) {
           // The last block overlaps. A strip shorter than a block spills into the next matrix, which is overwritten later.
           const int64_t first = std::max<int64_t>(0, std::min(tile, count - kTile));
-          forward_block(product, patches + point * apart(count, c) + first * c, offsets.data(), 0, filter + (point * k + first_k) * c,
-                        nullptr, false, products + point * apart(count, k) + first * k + first_k);
+          forward_block(product, patches + point * apart(count, c) + first * c, offsets.data(), 0,
+                        filter + point * apart(c, k) + first_k * c, nullptr, false,
+                        products + point * apart(count, k) + first * k + first_k);
         }
     for (int64_t patch = 0; patch < count; ++patch)
       for (int64_t lane = 0; lane < k; lane += kLanes) {
@@ -225,6 +285,7 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
 
 template <class Form>
 void backward_filter(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
+  constexpr int64_t r = Form::kTaps;
   const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
   Strips<Form> strips(problem, n);
   float* const slopes = at_least(scratch().products, kPoints<Form> * apart(strips.most(), k));
@@ -250,21 +311,27 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
   });
   AlignedVector<float> bias_gradient(static_cast<std::size_t>(k));
   if (dbias) add_bias_gradient(n * problem.p() * problem.q(), k, dy, bias_gradient.data());
-  float* const gradient = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][3][3][c][kBlock]
+  float* const gradient = at_least(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
   for (int64_t first_k = 0; first_k < k; first_k += kBlock)
     for (int64_t at = 0; at < c * kBlock; at += kLanes) {
       const float* from = sums + first_k * c + at;
-      float* to = gradient + first_k * 9 * c + at;
-      transform<kSide<Form>, 3, Form::gradient>(
+      float* to = gradient + first_k * r * r * c + at;
+      transform<kSide<Form>, r, Form::gradient>(
           [=, step = apart(c, k)](int64_t i, int64_t j) { return load<Lanes>(from + (i * kSide<Form> + j) * step); },
-          [=](int64_t i, int64_t j, Lanes value) { store(to + (3 * i + j) * c * kBlock, value); });
+          [=](int64_t i, int64_t j, Lanes value) { store(to + (r * i + j) * c * kBlock, value); });
     }
   store_sums(problem, kBlock, gradient, bias_gradient.data(), dfilter, dbias);
 }
 
+template <class Form>
+constexpr HostKernel kernel(const char* name, double error) {
+  return {name, takes<Form>, lay_out_filter<Form>, forward<Form>, backward_filter<Form>, true, error};
+}
+
 }  // namespace
 
-const HostKernel winograd_2x2 = {"winograd_2x2", takes<Two>, lay_out_filter<Two>, forward<Two>, backward_filter<Two>, true};
-const HostKernel winograd_4x4 = {"winograd_4x4", takes<Four>, lay_out_filter<Four>, forward<Four>, backward_filter<Four>, true, 64};
+const HostKernel winograd_2x2 = kernel<TwoByThree>("winograd_2x2", 4);
+const HostKernel winograd_4x4 = kernel<FourByThree>("winograd_4x4", 64);
+const HostKernel winograd_4x4_5x5 = kernel<FourByFive>("winograd_4x4_5x5", 256);
 
 }  // namespace skewbench::conv2d
