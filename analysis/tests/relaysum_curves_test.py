@@ -1,0 +1,35 @@
+"""Our curves beside those of RelaySum's Fig. 4."""
+
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+from skewbench import Error
+from skewbench.analysis.papers import relaysum_curves
+
+
+def run_of(algorithm: str, epochs: range) -> SimpleNamespace:
+    """Returns a run whose accuracy is 50 % plus its epoch."""
+    return SimpleNamespace(
+        id="0123abcd",
+        config={"algorithm": algorithm},
+        rows={"step": 97 * np.array(epochs)},
+        accuracy_percent=lambda: 50.0 + np.array(epochs),
+    )
+
+
+def test_values_are_paired_by_epoch(tmp_path):
+    found = relaysum_curves.curves([run_of("relaysgd", range(0, 21, 2)), run_of("all_reduce_sgd", range(0, 21, 4))])
+    rows = relaysum_curves.table(found).rows
+    assert ["all-reduce", "12", "77.5", "62.0", "-15.5"] in rows
+    assert ["RelaySGD", "8", "43.8", "58.0", "+14.2"] in rows
+    relaysum_curves.draw(found, tmp_path / "curves.svg")
+    assert "RelaySGD, published" in (tmp_path / "curves.svg").read_text()
+
+
+def test_a_missing_run_or_evaluation_is_named():
+    with pytest.raises(Error, match="no stored run of relaysgd; `skewbench paper queue --items 9` makes it"):
+        relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 21, 4))])
+    with pytest.raises(Error, match="0123abcd of all_reduce_sgd was not evaluated after epoch 20"):
+        relaysum_curves.curves([run_of("all_reduce_sgd", range(0, 17, 4))])
