@@ -41,7 +41,7 @@ TEST(Spread, ConfidenceIntervalOfTheMedian) {
 TEST(Share, OnlyPaddingMayExceedThePeak) {
   EXPECT_EQ(why_mistrusted(0.55, 0.5), "");
   EXPECT_EQ(why_mistrusted(1.1, 0.99), "");
-  EXPECT_EQ(why_mistrusted(1.74, 1.48), "174.0 % of the peak, 148.0 % without taps on the padding: the measured peak is too low");
+  EXPECT_EQ(why_mistrusted(1.74, 1.48), "174.0 % of the peak, 148.0 % without the work that it may skip: the measured peak is too low");
   EXPECT_EQ(why_mistrusted(1.03, 1.03), "103.0 % of the peak: the measured peak is too low");
   EXPECT_NE(why_mistrusted(1, std::numeric_limits<double>::quiet_NaN()), "");
 }

@@ -36,7 +36,7 @@ Spread summarise(std::vector<double> samples) {
 
 std::string why_mistrusted(double share, double least) {
   if (least <= 1) return "";
-  const std::string rest = least < share ? fmt::format(", {:.1f} % without taps on the padding", 100 * least) : "";
+  const std::string rest = least < share ? fmt::format(", {:.1f} % without the work that it may skip", 100 * least) : "";
   return fmt::format("{:.1f} % of the peak{}: the measured peak is too low", 100 * share, rest);
 }
 

@@ -22,6 +22,7 @@
 #include "bench/kernels/peaks.h"
 #include "bench/kernels/runner.h"
 #include "kernels/base/error.h"
+#include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
 #include "kernels/base/version.h"
 #include "kernels/products/dnnl_version.h"
@@ -121,7 +122,13 @@ void print_peaks(const CommandLine& line, const Peaks& host, const Peaks& on_dev
 }
 
 void add_contests(Runner& runner, const CommandLine& line) {
-  for (const Shape& shape : read_shapes(line.shapes)) {
+  const std::vector<Shape> shapes = read_shapes(line.shapes);
+  std::vector<std::string> known;
+  for (const Shape& shape : shapes)
+    if (known.empty() || known.back() != shape.network) known.push_back(shape.network);
+  for (const std::string& network : line.networks)
+    if (std::ranges::count(known, network) == 0) fail_unknown("network", network, known);
+  for (const Shape& shape : shapes) {
     if (!line.networks.empty() && std::find(line.networks.begin(), line.networks.end(), shape.network) == line.networks.end()) continue;
     for (const int64_t n : line.batches)
       for (Contest& contest : contests_of(shape, n)) runner.add(std::move(contest));

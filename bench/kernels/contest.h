@@ -74,7 +74,8 @@ struct Contest {
   std::string dimensions;                     ///< "h32w32c16g2"
   int64_t n = 1;                              ///< batch
   double flops = 0;                           ///< 2 x multiply-adds of convolutions and linear layers, taps on the padding included
-  double flops_on_padding = 0;                ///< FLOPs that a version may skip
+  double skippable_flops = 0;                 ///< those on the padding
+  double skippable_host_flops = 0;            ///< or those that Winograd's algorithm saves
   int64_t bytes_read = 0, bytes_written = 0;  ///< minimum memory traffic
   std::vector<Array> arrays;
   std::vector<Contestant> contestants;  ///< the first on the host and the first on the device are the baselines

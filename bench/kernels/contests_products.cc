@@ -47,6 +47,7 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
   contest.contestants[0].back_end = own ? "own" : "suite";
   contest.contestants[0].idea = own ? own->name : "onednn";
+  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);  // sum_tolerance() suffices up to 64
   return contest;
 }
 
@@ -77,11 +78,15 @@ void conv2d_contests(Contests& contests, const Shape& s, int64_t n) {
                                   nullptr,
                                   plan.get()};
   };
-  label_host(contests.add("forward", forward, nullptr, repeated_forward), host_kernel_for(p))
-      .add_onednn("convolution", onednn::convolution(p, n));
-  label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), nullptr);
-  label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), host_kernel_for(p));
-  for (Contest& contest : contests.all) contest.flops_on_padding = p.flops_forward(n) - p.least_flops_forward(n);
+  const conv2d::HostKernel* const own = host_kernel_for(p);
+  const bool has_own_dx = own && (own->rotates_filter || own->backward_input);
+  label_host(contests.add("forward", forward, nullptr, repeated_forward), own).add_onednn("convolution", onednn::convolution(p, n));
+  label_host(contests.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
+  label_host(contests.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
+  for (Contest& contest : contests.all) {
+    contest.skippable_flops = p.flops_forward(n) - p.least_flops_forward(n);
+    contest.skippable_host_flops = p.flops_forward(n) - p.least_host_flops_forward(n);
+  }
 }
 
 void linear_contests(Contests& contests, const Shape& s, int64_t n) {

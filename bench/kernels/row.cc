@@ -105,7 +105,7 @@ std::string derive_rates(Row& row, const Peaks& peaks, bool uses_tensor_cores) {
   const double by_memory = row.is_cold ? bytes / peaks.bytes_per_second : 0;  // hot arrays come from the cache
   const double by_compute = row.flops / flops_peak;
   const bool may_beat_probe = uses_tensor_cores && row.back_end == "vendor";  // from Hopper on, cuDNN has faster instructions than mma.sync
-  const double by_least_compute = may_beat_probe ? 0 : (row.flops - row.flops_on_padding) / flops_peak;
+  const double by_least_compute = may_beat_probe ? 0 : (row.flops - row.skippable_flops) / flops_peak;
   row.gflops = 1e-9 * row.flops / row.seconds.p50;
   row.gbps = 1e-9 * bytes / row.seconds.p50;
   row.bound = by_compute > by_memory ? "compute" : by_memory > 0 ? "memory" : "";

@@ -27,7 +27,7 @@ struct Row {
   std::string verdict, reason;  ///< PASSED, NOISY, INCORRECT, MISTRUSTED, FAILED, SKIPPED
   std::string name;             ///< pass it to --only to rerun the row
 
-  double flops = 0, flops_on_padding = 0;
+  double flops = 0, skippable_flops = 0;
   int64_t least_bytes_read = 0, least_bytes_written = 0;
 
   bool is_timed = false;  ///< the rest of this block is set

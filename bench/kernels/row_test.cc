@@ -49,11 +49,11 @@ TEST(Row, OnlyColdArraysComeFromMemory) {
 TEST(Row, OnlyPaddingMayExceedThePeak) {
   Row row;
   row.seconds.p50 = 1;
-  row.flops = 9e9, row.flops_on_padding = 1e9;
+  row.flops = 9e9, row.skippable_flops = 1e9;
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 8e9}, false), "");
   EXPECT_NEAR(row.roofline, 1.125, 1e-12);
   EXPECT_EQ(derive_rates(row, {.bytes_per_second = 1e9, .flops_per_second = 6e9}, false),
-            "150.0 % of the peak, 133.3 % without taps on the padding: the measured peak is too low");
+            "150.0 % of the peak, 133.3 % without the work that it may skip: the measured peak is too low");
 }
 
 TEST(Row, OnlyCudnnMayExceedTheTensorCoreProbe) {

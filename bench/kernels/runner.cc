@@ -20,7 +20,8 @@ Row describe(const Contest& contest, const Contestant& contestant, bool is_cold)
   row.place = contestant.on_device ? "device" : "host";
   row.back_end = contestant.back_end, row.version = contestant.version, row.idea = contestant.idea;
   row.is_cold = is_cold;
-  row.flops = contest.flops, row.flops_on_padding = contest.flops_on_padding;
+  row.flops = contest.flops;
+  row.skippable_flops = contestant.on_device ? contest.skippable_flops : contest.skippable_host_flops;
   row.least_bytes_read = contest.bytes_read, row.least_bytes_written = contest.bytes_written;
   row.name = contest.name() + "/" + contestant.name() + (is_cold ? "/cold" : "/hot");
   return row;

@@ -173,7 +173,7 @@ TEST(Operations, EveryContestantOfLeNetIsRight) {
     EXPECT_TRUE(is_verified(row)) << row.name << ": " << row.reason;
   });
   for (const Shape& shape : read_shapes("bench/kernels/shapes"))
-    if (shape.network == "lenet")
+    if (shape.network.starts_with("lenet"))
       for (const int64_t n : {1, 5})
         for (Contest& contest : contests_of(shape, n)) runner.add(std::move(contest));
   EXPECT_TRUE(runner.run());

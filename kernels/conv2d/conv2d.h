@@ -29,8 +29,10 @@ struct Problem {
   int64_t y_size(int64_t n) const { return n * p() * q() * k; }
   /// 2 x multiply-adds, taps that fall on the padding included. Each of the two gradients costs the same.
   double flops_forward(int64_t n) const;
-  /// A lower bound for all versions: excludes taps on the padding and, for 3x3 and 5x5 at stride 1, the work that Winograd's algorithm saves.
+  /// Without the taps on the padding: a lower bound for the direct algorithm, and so for all versions on a device.
   double least_flops_forward(int64_t n) const;
+  /// A lower bound for run_host(), which may use Winograd's algorithm.
+  double least_host_flops_forward(int64_t n) const;
   /// Throws Error unless all extents are positive, 0 <= pad < min(r, s), the filter fits into the padded image and
   /// no tensor of one image exceeds 2^31 elements.
   void validate() const;
@@ -126,6 +128,7 @@ struct HostKernel {
   void (*backward_filter)(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias);
   bool rotates_filter = false;  ///< at stride 1, also computes dx as forward() of dy with the rotated filter
   double error = 4;             ///< bound, in epsilons of the sum of magnitudes; above 4, small integers are not exact
+  double saving = 1;            ///< the direct algorithm's products divided by this version's
   /// Computes dx [n,h,w,c] from dy and the KRSC filter. If null, run_host() uses forward() with the rotated filter, or oneDNN.
   void (*backward_input)(const Problem& problem, int64_t n, const float* dy, const float* filter, float* dx) = nullptr;
 };

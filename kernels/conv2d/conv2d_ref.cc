@@ -18,9 +18,7 @@ double Problem::least_flops_forward(int64_t n) const {
     }
     return double(pairs);
   };
-  double saved = 1;
-  if (stride == 1 && r == s && (r == 3 || r == 5)) saved = double(4 * r * 4 * r) / double((r + 3) * (r + 3));  // F(4x4, r x r)
-  return 2.0 / saved * double(n) * on_image(p(), r, h) * on_image(q(), s, w) * double(c) * double(k);
+  return 2.0 * double(n) * on_image(p(), r, h) * on_image(q(), s, w) * double(c) * double(k);
 }
 
 void Problem::validate() const {

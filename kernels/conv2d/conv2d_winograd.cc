@@ -325,7 +325,8 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 template <class Form>
 constexpr HostKernel kernel(const char* name, double error) {
-  return {name, takes<Form>, lay_out_filter<Form>, forward<Form>, backward_filter<Form>, true, error};
+  constexpr double kDirect = Form::kOutputs * Form::kTaps;  // products along one side of a patch
+  return {name, takes<Form>, lay_out_filter<Form>, forward<Form>, backward_filter<Form>, true, error, kDirect * kDirect / kPoints<Form>};
 }
 
 }  // namespace

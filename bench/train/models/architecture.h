@@ -193,7 +193,8 @@ class Architecture {
   /// Training FLOPs: three times the forward FLOPs of convolutions and linear layers, less the input gradient of layers that read the
   /// images. Taps on the padding count.
   double flops_per_sample() const { return flops_per_sample(&conv2d::Problem::flops_forward, nodes_.size()); }
-  /// A lower bound that excludes the work that a kernel can skip.
+  /// Lower bounds without the work that a kernel can skip, on a device and on the host.
+  double least_host_flops_per_sample() const { return flops_per_sample(&conv2d::Problem::least_host_flops_forward, nodes_.size()); }
   double least_flops_per_sample() const { return flops_per_sample(&conv2d::Problem::least_flops_forward, nodes_.size()); }
 
   /// Writes [layout().size()] values, gaps zero: tensor t is drawn from the stream (seed, worker 0, step t,

@@ -90,7 +90,7 @@ struct Row {
     const double step = milliseconds([](const Measured& measured) { return measured.step; });
     const double samples = 1e3 * static_cast<double>(options.batch) / step;  // per second
     const double rate = samples * architecture.flops_per_sample(), share = rate / peak;
-    if (const std::string why = harness::why_mistrusted(share, samples * architecture.least_flops_per_sample() / peak); !why.empty()) {
+    if (const std::string why = harness::why_mistrusted(share, samples * architecture.least_host_flops_per_sample() / peak); !why.empty()) {
       fmt::print("MISTRUSTED {}, {} workers: {}\n", network.name(), workers, why);
       return false;
     }
