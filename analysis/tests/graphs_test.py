@@ -43,6 +43,12 @@ def test_the_published_times_on_gaia_are_met(tmp_path, bits, compute, star, tree
     assert step_milliseconds(table, "by hub:0") == pytest.approx(star, rel=0.03)
 
 
+def test_links_that_are_narrower_than_the_uplink_carry_messages_side_by_side(tmp_path):
+    (tmp_path / "site.csv").write_text("from,to,latency,bandwidth\na,a,1ms,1Gbit/s\na,*,,100Gbit/s\n*,a,,100Gbit/s\n")
+    table = programs.output("topology", *f"--compare --workers 16 --network {tmp_path}/site.csv --model 40MB".split())
+    assert step_milliseconds(table, "ring") == step_milliseconds(table, "complete") == 321
+
+
 def test_a_delay_has_the_narrowest_of_link_uplink_and_downlink(tmp_path):
     rows = ["from,to,latency,bandwidth", "a,b,1s,100B/s", "a,c,2s,10B/s", "b,c,3s,100B/s", "b,*,,50B/s", "*,b,,25B/s"]
     (tmp_path / "links.csv").write_text("\n".join(rows))

@@ -55,8 +55,13 @@ struct Question {
   std::string links;  ///< for the heading
 
   double seconds_of(const std::string& name, const Outline& topology) const {
-    if (network.is_uniform()) return compute * network.slowdown(0) + exchange_seconds(topology, bytes, alike_links());
+    if (has_alike_links()) return compute * network.slowdown(0) + exchange_seconds(topology, bytes, alike_links());
     return step_seconds(network, make_topology(name, workers), bytes, compute);
+  }
+
+  /// Whether one bandwidth limits all bytes of a worker, so that the time of a step needs no simulation.
+  bool has_alike_links() const {
+    return network.is_uniform() && network.link(0, 1).bandwidth >= std::min(network.uplink(0), network.downlink(0));
   }
 
   Link alike_links() const {
@@ -93,12 +98,11 @@ Question read_question(const PlanOptions& options) {
   if (!options.network.empty()) {
     question.network = make_network(options.network, workers);
     question.links = "on " + options.network;
-    REQUIRE(question.network.is_uniform() || workers <= kMostOnSites, "topologies on {} are compared for at most {} workers, not {}",
+    REQUIRE(question.has_alike_links() || workers <= kMostOnSites, "topologies on {} are compared for at most {} workers, not {}",
             options.network, kMostOnSites, workers);
     return question;
   }
   const Link link{parse_quantity(options.latency, "--latency", kTimes), parse_bandwidth(options.bandwidth, "--bandwidth")};
-  REQUIRE(link.latency >= 0 && link.bandwidth > 0, "invalid link: latency {} s, bandwidth {} bytes/s", link.latency, link.bandwidth);
   question.network = Network(link);
   question.links = fmt::format("links of {} and {}", quantity_text(link.latency, kTimes), quantity_text(link.bandwidth, kSpeeds));
   return question;

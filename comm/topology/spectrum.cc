@@ -222,14 +222,16 @@ Spectrum spectrum_by_lanczos(Steps steps, bool is_symmetric) {
 
 }  // namespace
 
+bool has_symmetric_weights(const MixingMatrix& matrix) {
+  return all_entries(matrix, [&](int i, int j, double weight) { return weight_of(matrix.rows[static_cast<size_t>(j)], i) == weight; });
+}
+
 Spectrum spectrum(std::span<const MixingMatrix> steps) {
   const size_t n = steps[0].rows.size();
   for (const MixingMatrix& step : steps)
     REQUIRE(step.rows.size() == n, "steps of {} and {} workers have no common spectrum", n, step.rows.size());
   if (n == 1) return {};
-  const bool is_symmetric = steps.size() == 1 && all_entries(steps[0], [&](int i, int j, double weight) {
-                              return weight_of(steps[0].rows[static_cast<size_t>(j)], i) == weight;
-                            });
+  const bool is_symmetric = steps.size() == 1 && has_symmetric_weights(steps[0]);
   if (const auto grid = grid_of(steps)) {
     std::vector<MixingRow> rows;
     for (const MixingMatrix& step : steps) rows.push_back(step.rows[0]);

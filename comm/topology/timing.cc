@@ -76,12 +76,12 @@ double message_seconds(const Network& network, int from, int to, double bytes, d
 }
 
 void Incoming::merge(const Incoming& other) {
-  first_bytes = std::max(first_bytes, other.first_bytes);
-  last_bytes = std::max(last_bytes, other.last_bytes);
+  begins_at = std::max(begins_at, other.begins_at);
+  ends_at = std::max(ends_at, other.ends_at);
   bytes += other.bytes;  // whole numbers, so the order does not matter
 }
 
-double Incoming::due(double downlink) const { return bytes > 0 ? std::max(last_bytes, first_bytes + bytes / downlink) : 0; }
+double Incoming::due(double downlink) const { return bytes > 0 ? std::max(ends_at, begins_at + bytes / downlink) : 0; }
 
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming) {
   std::ranges::sort(messages, {}, &Outgoing::to);
@@ -92,9 +92,9 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
     double bytes = 0;
     for (; at < messages.size() && messages[at].to == to; ++at) bytes += messages[at].bytes;
     if (bytes == 0) continue;
-    const double first_bytes = start + network.link(from, to).latency;
+    const double begins_at = start + network.link(from, to).latency;
     const double transfer = transfer_seconds(network, from, to, bytes, sent, /*received=*/0);  // Incoming::due() adds the downlink
-    incoming[static_cast<std::size_t>(to)].merge({first_bytes, first_bytes + transfer, bytes});
+    incoming[static_cast<std::size_t>(to)].merge({begins_at, begins_at + transfer, bytes});
     left = std::max(left, start + transfer);
   }
   return left;

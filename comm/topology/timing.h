@@ -30,8 +30,8 @@ struct Outgoing {
 
 /// A summary of one worker's incoming messages in a round. Summaries of different senders can be merged in any order.
 struct Incoming {
-  double first_bytes = 0;  ///< when the last message begins to arrive
-  double last_bytes = 0;   ///< when all would have arrived through a downlink without limit
+  double begins_at = 0;  ///< when the last message begins to arrive
+  double ends_at = 0;    ///< when all would have arrived through a downlink without limit
   double bytes = 0;
 
   void merge(const Incoming& other);
@@ -42,8 +42,9 @@ struct Incoming {
 /// Returns when they have left.
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages, std::span<Incoming> incoming);
 
-/// Returns when an asynchronous message arrives that is ready at the time `start`, which must not decrease from call to call. `uplink_free` and `downlink_free` are the times at which
-/// the sender's uplink and the receiver's downlink have carried all earlier messages. They are advanced.
+/// Returns when an asynchronous message arrives that is ready at the time `start`, which must not decrease from call to call.
+/// `uplink_free` and `downlink_free` are the times at which the sender's uplink and the receiver's downlink have carried all earlier
+/// messages. They are advanced.
 double send_in_turn(const Network& network, int from, int to, double bytes, double start, double& uplink_free, double& downlink_free);
 
 /// Returns the seconds of a step in the long run, if every worker computes for `compute` seconds times its slowdown and then sends a

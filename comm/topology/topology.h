@@ -126,6 +126,9 @@ std::vector<Named> list_weights();
 /// receivers. Columns therefore sum to 1, but rows need not.
 std::vector<MixingMatrix> push_weights(const Topology& topology);
 
+/// Whether w_ij equals w_ji for all workers.
+bool has_symmetric_weights(const MixingMatrix& matrix);
+
 /// The convergence rate of one period of doubly stochastic mixing steps, W = W_{p-1} ... W_1 W_0. For a single symmetric step, `second` is
 /// the second largest signed eigenvalue. Otherwise it is the second largest singular value, the 2-norm of W - 11'/n, which bounds the
 /// contraction.

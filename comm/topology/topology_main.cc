@@ -109,6 +109,8 @@ int main(int argc, char** argv) {
   app.add_option("--accuracy", options.accuracy, "Consensus threshold, relative to the initial\ndistance from the mean (default: 0.01)");
   for (const char* option : {"--latency", "--bandwidth", "--model", "--accuracy", "--compute", "--hub"})
     app.get_option(option)->needs("--compare");
+  app.get_option("--compare")->excludes("--edges", "--links");
+  app.get_option("--links")->excludes("--edges");
   CLI11_PARSE(app, argc, argv);
   try {
     if (with_list) {
