@@ -106,7 +106,7 @@ class TypedCaseRunner : public CaseRunner {
       REQUIRE(steps_ >= 1, "--epochs {} is less than one step; an epoch has {:g}", settings_.epochs.count, samples_.steps_in(1));
       if (communicator.rank() == 0) topology_texts_ = describe_topology(settings_.topology);
     });
-    if (!settings.trajectory) past_ = checkpoints_.read(ctx_.state());
+    past_ = checkpoints_.read(ctx_.state());
     const std::string sources = user_sources();
     exchange::agree(communicator, [&] {
       if (communicator.rank() == 0) file_ = std::make_unique<ResultFile>(out, describe(command_line, sources), past_.rows);
@@ -303,7 +303,7 @@ class TypedCaseRunner : public CaseRunner {
   std::string record(int64_t step, bool full) {
     const auto known = std::ranges::find(past_.rows, step, &EvaluationRow::step);
     if (known != past_.rows.end()) {
-      mean_training_loss(step);                        // starts the next row's sums
+      mean_training_loss();                            // starts the next row's sums
       if (step == steps_) evaluator_->evaluate(full);  // a row does not say who is at chance level
       restore_timers(*known);
       return why_not_finite(*known);
@@ -312,7 +312,7 @@ class TypedCaseRunner : public CaseRunner {
     row.step = step;
     row.epoch = samples_.epoch_after(step);
     row.full = full;
-    row.train_loss = mean_training_loss(step);
+    row.train_loss = mean_training_loss();
     int64_t samples = ctx_.feed().samples_drawn();
     MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &samples, 1, MPI_INT64_T, MPI_SUM, communicator_.handle()));
     row.samples = samples;
@@ -344,12 +344,10 @@ class TypedCaseRunner : public CaseRunner {
     return std::isfinite(row.consensus_distance) ? "" : fmt::format("a model that is not evaluated is not finite after step {}", row.step);
   }
 
-  double mean_training_loss(int64_t step) {
-    double sum = 0;
+  double mean_training_loss() {
+    double sum = 0, count = 0;
     for (const double loss : ctx_.take_losses()) sum += loss;
-    const int64_t samples = samples_.after(step) - samples_.after(past_.rows.empty() ? 0 : past_.rows.back().step);
-    double count = static_cast<double>(samples) / static_cast<double>(settings_.hyper.batch);
-    for (const double batches : ctx_.take_uncounted_batches()) count -= batches;
+    for (const double batches : ctx_.take_counted_batches()) count += batches;
     return count > 0 ? sum / count : std::numeric_limits<double>::quiet_NaN();
   }
 

@@ -89,7 +89,7 @@ class Context {
         sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), distance_(memory(), 1),
         origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
         loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
-        uncounted_batches_(state.declare_worker("uncounted_batches", ScalarType::f64, 1, Location::host)),
+        counted_batches_(state.declare_worker("counted_batches", ScalarType::f64, 1, Location::host)),
         rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
     AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
     task.initial_parameters(hyper.seed, start.data());
@@ -205,8 +205,7 @@ class Context {
   /// The same for a batch of only `count` samples. The run averages over full batches.
   void record_loss_of_part(int worker, double loss, int64_t count) {
     const auto part = static_cast<double>(count), full = static_cast<double>(hyper_.batch);
-    if (loss == kNoTargets) uncounted_batches(worker) += part / full;
-    else record_loss(worker, loss * part / full);
+    if (loss != kNoTargets) record_loss({worker, step_, loss * part / full}, part / full);
   }
 
   /// Returns the optimiser options of this step, for step_of(). Most algorithms use LocalStep instead.
@@ -365,9 +364,9 @@ class Context {
     settle();
     return collect([&](int i) { return std::exchange(state_.worker<double>(loss_sum_, i)[0], 0.0); });
   }
-  std::vector<double> take_uncounted_batches() {  ///< The same for the number of batches whose loss was kNoTargets.
+  std::vector<double> take_counted_batches() {  ///< The same for the number of full batches behind those sums.
     settle();
-    return collect([&](int i) { return std::exchange(uncounted_batches(i), 0.0); });
+    return collect([&](int i) { return std::exchange(counted_batches(i), 0.0); });
   }
 
  private:
@@ -376,10 +375,11 @@ class Context {
     int64_t step;
     double loss;
   };
-  double& uncounted_batches(int worker) { return state_.worker<double>(uncounted_batches_, worker)[0]; }
-  void record_loss(const Loss& of) {
-    if (of.loss == kNoTargets) uncounted_batches(of.worker) += 1;
-    else state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
+  double& counted_batches(int worker) { return state_.worker<double>(counted_batches_, worker)[0]; }
+  void record_loss(const Loss& of, double batches = 1) {
+    if (of.loss == kNoTargets) return;
+    state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
+    counted_batches(of.worker) += batches;
     const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
     if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
   }
@@ -435,7 +435,7 @@ class Context {
   Buffer<double> distance_;
   Buffer<T> origin_;                 // zeros; empty without --clip-norm
   std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
-  int loss_sum_, uncounted_batches_;
+  int loss_sum_, counted_batches_;
   double* const rates_;  // learning rates of this step and the previous one
   int64_t step_ = 0;
   double epoch_ = 0;

@@ -20,6 +20,10 @@ OwnScores<T>::OwnScores(const Settings& settings, const CaseData& data, Context<
 
   int64_t dealt = 0, without = 0;
   for (const std::vector<int64_t>& own : samples_) dealt += std::ssize(own), without += own.empty();
+  for (const std::vector<int64_t>& own : samples_) {
+    const std::string reason = ctx.task().why_no_evaluation_of(std::ssize(own));
+    REQUIRE(reason.empty(), "--eval-own: {}", reason);
+  }
   REQUIRE(dealt > 0, "--eval-own: none of the {} test samples has the {} of a training sample; --holdout makes some that do", test.count,
           is_by_group ? "group" : "label");
   description_ = fmt::format("own test samples: {} of {} are dealt {}", dealt, test.count,

@@ -39,12 +39,8 @@ class LocalWork {
   Buffer<T> argument;  ///< Python writes a point or a gradient here
   Buffer<T> result;
 
-  /// A worker that has computed no gradient has no training loss in this step.
   void end_step() {
-    ctx_.for_each_worker([&](int i) {
-      zero_gaps(ctx_.x(i));
-      if (!batches_.contains(i)) ctx_.record_loss(i, kNoTargets);
-    });
+    ctx_.for_each_worker([&](int i) { zero_gaps(ctx_.x(i)); });
     batches_.clear();
   }
 
@@ -117,6 +113,7 @@ class PythonAlgorithm : public Algorithm {
       call(fmt::format("worker {} {} {} {}", i, ctx.feed().shard_size(i), address(ctx.x(i)), address(values.data())));
     });
     ctx.state().declare_growing({"python_state", [this](int i) { return save(i); }, [this](int i, auto words) { restore(i, words); }});
+    ctx.meter().seconds.mix = 0;  // starting Python is no part of a step
   }
 
   void step() override {

@@ -10,10 +10,11 @@ namespace {
 /// Has another task's layout, and gradients of zero.
 class ZeroGradients : public Task<float> {
  public:
-  explicit ZeroGradients(const Task<float>& task) : layout_(task.layout()) {}
+  explicit ZeroGradients(const Task<float>& task) : layout_(task.layout()), why_no_batch_of_one_(task.why_no_batch_of_one()) {}
   const Layout& layout() const override { return layout_; }
   double flops_per_sample() const override { return 0; }
   bool has_classes() const override { return false; }
+  std::string why_no_batch_of_one() const override { return why_no_batch_of_one_; }
   void initial_parameters(uint64_t, float* parameters) const override { std::fill_n(parameters, layout_.size(), 0.f); }
   double loss_and_gradient(const float*, const Batch&, float* gradient) override {
     std::fill_n(gradient, layout_.size(), 0.f);
@@ -23,6 +24,7 @@ class ZeroGradients : public Task<float> {
 
  private:
   const Layout layout_;
+  const std::string why_no_batch_of_one_;
 };
 
 /// What happens up to an evaluation, since the one before.
@@ -56,7 +58,7 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(communicator.size() == 1, "--time-on runs on one rank, not on {}", communicator.size());
   REQUIRE(!settings.task && !settings.algorithm_file && !settings.stream && !settings.is_quadratics && !settings.on_device,
           "--time-on takes a built-in network and algorithm, on the host and without --stream; train this case with --network");
-  for (const char* option : {"latency", "bandwidth"})
+  for (const char* option : {"latency", "bandwidth", "network"})
     REQUIRE(settings.options.text(option) == Options().text(option), "the networks of --time-on have their own links, so omit --{} {}",
             option, settings.options.text(option));
   REQUIRE(!settings.eval_seconds,
@@ -65,6 +67,8 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(!find_algorithm(settings.options.text("algorithm")).entry.is_asynchronous,
           "--time-on does not apply to {}, whose result depends on the network; train it with --network",
           settings.options.text("algorithm"));
+  REQUIRE(find_algorithm(settings.options.text("algorithm")).entry.name != "splitnn",
+          "--time-on runs no layers, so it cannot size the messages of splitnn; train it with --network");
   REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
           "--time-on does not apply to gossip with --absence {}; train it with --network", settings.options.text("absence"));
   std::vector<exchange::Speeds> speeds;

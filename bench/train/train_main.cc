@@ -96,6 +96,7 @@ int run(int argc, char** argv) {
     const int code =
         train(*start_case(settings, out, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator, line.checkpoints));
     if (trace) agreed([&] { trace->write(settings.case_string); });
+    if (trace && code == kStoppedOnRequest && communicator.rank() == 0) fmt::print("to resume, give --trace another name\n");
     return code;
   } catch (const AgreedError& error) {
     // The launcher terminates the other ranks when the first one fails. They need not report their position.

@@ -145,6 +145,7 @@ void Trainer<T>::record_samples() {
 }
 
 /// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour, not in the past.
+/// Without any edges, it returns at the time of the latest worker.
 template <class T>
 void Trainer<T>::set_clocks_of_returning_workers() {
   const int64_t step = ctx_->step();
@@ -153,8 +154,10 @@ void Trainer<T>::set_clocks_of_returning_workers() {
   const std::vector<double> now = ctx_->collect([&](int i) { return meter_.clock.now(i); });
   ctx_->for_each_worker([&](int i) {
     if (!returns(i)) return;
-    for (const topology::Graph& graph : settings_.topology.graphs)
+    for (const topology::Graph& graph : settings_.topology.graphs) {
+      if (graph.edge_count() == 0) meter_.clock.wait_until(i, std::ranges::max(now));
       for (const int j : graph.in(i)) meter_.clock.wait_until(i, now[static_cast<std::size_t>(j)]);
+    }
   });
 }
 

@@ -62,7 +62,7 @@ struct TunableParameter {
 
 /// An option that an algorithm does not support.
 struct Rejection {
-  std::string option;  ///< "optimizer" or "momentum-kind": every value but the default; "running-stats=mixed": that value
+  std::string option;  ///< a name such as "optimizer": every value but the default; "running-stats=mixed": that value
   std::string reason;  ///< completes "NAME does not support --OPTION VALUE: "
   std::string form{};  ///< if set, only with this value of a parameter, such as "form=official"
 };
@@ -91,7 +91,7 @@ struct AlgorithmEntry {
   bool tolerates_absence = false;        ///< allows --absence
   bool is_asynchronous = false;          ///< derives from Asynchronous, so its results depend on the virtual clock
   bool has_own_weights = false;          ///< ignores the topology's mixing weights, so --weights is rejected
-  bool uses_all_reduce = false;          ///< averages with MeanOfAll throughout the run, so --all-reduce is allowed
+  bool uses_all_reduce = false;          ///< averages exactly throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected
   const char* shares_samples = nullptr;  ///< a parameter that makes it send samples unless it is 0
   /// If set, a run warns unless the mixing matrix is symmetric with all eigenvalues above the result.
@@ -105,7 +105,8 @@ struct AlgorithmEntry {
 /// Returns all algorithms, sorted by name.
 const std::vector<AlgorithmEntry>& algorithm_table();
 
-/// The parsed form of a name such as "slowmo:every=6" or "mine.py:tau=1". find_algorithm() throws for an unknown name and suggests the nearest.
+/// The parsed form of a name such as "slowmo:every=6" or "mine.py:tau=1". find_algorithm() throws for an unknown name,
+/// and suggests the nearest.
 struct ChosenAlgorithm {
   const AlgorithmEntry& entry;
   Parameters parameters;                  ///< includes those of `below`, whose tunable parameter is limited to its list

@@ -48,7 +48,8 @@ inline bool step_in_round(World& all, const Matrix& g) {
 
 inline Matrix& server_model(World& all) { return all.kept.try_emplace("z", all.x0).first->second; }
 
-/// FedNova's reach: how far a gradient of 1 moves each member. Those that have missed rounds have less momentum. Needs mu = 0 and kept moments.
+/// FedNova's reach: how far a gradient of 1 moves each member. Those that have missed rounds have less momentum.
+/// Needs mu = 0 and kept moments.
 inline void follow_unit_gradient(World& all) {
   Matrix m = all.keep("reach's m");
   const Matrix direction = all.sgd(Matrix(m.size(), m[0].size(), 1), m);

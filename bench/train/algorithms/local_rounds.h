@@ -38,8 +38,9 @@ class LocalRounds : public Algorithm {
   /// Throws if the parameters set both `every` and `epochs`, or if the task cannot train on a shard.
   explicit LocalRounds(Context<T>& c) : ctx(c) {
     const std::string& spelling = ctx.parameters().spelling();  // `every`, or a wrapping algorithm, would come before `epochs`
-    REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos, "{} sets the length of a round twice, by every and by epochs",
-            spelling);
+    REQUIRE(epochs_ == 0 || spelling.find(":epochs=") != spelling.npos, "{} sets the length of a round by every, so omit epochs", spelling);
+    const int64_t every = ctx.parameters().count("every");
+    REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}", split_argument(spelling).name, every);
     REQUIRE(epochs_ <= 1'000'000, "epochs of {} must be at most 1000000, not {}", split_argument(spelling).name, epochs_);
     for (int i = 0; i < ctx.workers() && epochs_ > 0; ++i)
       REQUIRE(ctx.feed().shard_size(i) != 1 || why_not_one_.empty(),

@@ -43,6 +43,12 @@ struct StreamingDiLoCo : Algorithm {
     return parts == 1 || done < gap ? done % gap : 0;  // with several fragments, no step is a better end than another
   }
 
+  std::string closing_warning() override {
+    const int64_t averaged = (ctx.step() + 1) / gap;
+    if (averaged == 0 || averaged >= parts) return "";  // the driver warns of a run without any average
+    return fmt::format("the run ends when only {} of {} fragments have been averaged", averaged, parts);
+  }
+
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
     const int64_t done = ctx.step() + 1, fragment = ctx.step() / gap % parts;

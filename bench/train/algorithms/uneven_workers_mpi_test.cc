@@ -148,6 +148,15 @@ TEST(Absence, GossipSendsNothingToOrFromAnAbsentWorkerWhichReturnsInThePresent) 
   for (const double seconds : ctx.collect([&](int i) { return ctx.clock().now(i); })) EXPECT_NEAR(seconds, 7, 1e-9);
 }
 
+TEST(Absence, AWorkerWithoutNeighboursReturnsInThePresentToo) {
+  Problem problem(on_quadratics("no_communication", 3, "/sample-time=1"), 3);
+  problem.settings.hyper.absence = AbsenceFile("worker,from,until\n2,0,6\n").read(3);
+  Trainer<double> trainer = problem.make_trainer(*exchange::test_communicator());
+  Context<double>& ctx = trainer.context();
+  for (int step = 0; step < 7; ++step) trainer.step(0);
+  for (const double seconds : ctx.collect([&](int i) { return ctx.clock().now(i); })) EXPECT_NEAR(seconds, 7, 1e-9);
+}
+
 TEST(Absence, AnOutageTakesTimeButNoPartOfTheSchedule) {
   for (const char* algorithm : {"d_psgd", "fedavg:every=2"}) {
     Problem problem(

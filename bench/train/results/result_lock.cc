@@ -78,8 +78,6 @@ void require_startable(const ResultPaths& paths) {
           longest.size());
   if (probe >= 0) close(probe);
   require_dead_owner(paths.running);
-  const std::string legacy = paths.folder / (paths.name + ".running.h5");
-  if (exists(legacy)) require_no_heartbeat(legacy, "an older driver");
   // Checked last, because a finishing run creates its result before it releases the lock.
   REQUIRE(!exists(paths.complete), "{} exists already and will not be overwritten", paths.complete);
 }

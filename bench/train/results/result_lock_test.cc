@@ -94,15 +94,6 @@ void write_lock(const fs::path& path, const std::string& suite, const std::strin
                                      job, pids);
 }
 
-TEST_F(ResultLockTest, RespectsTheHeartbeatOfAnOlderDriverAndKeepsItsFile) {
-  const fs::path legacy = in("run.running.h5");
-  std::ofstream(legacy) << "rows";
-  EXPECT_NE(start_error(in("run.h5")).find("is being written by an older driver"), std::string::npos);
-  fs::last_write_time(legacy, fs::file_time_type::clock::now() - std::chrono::hours(1));
-  write_complete(in("run.h5"), 1);
-  EXPECT_EQ(bytes_of(legacy), "rows");
-}
-
 TEST_F(ResultLockTest, DetectsAReusedPid) {
   const fs::path running = in("run.running.txt");
   write_lock(running, "skewbench", host_name(), getpid(), "2999-01-01T00:00:00Z");

@@ -116,7 +116,7 @@ void require_saved_model(hid_t file, const Settings& settings) {
   const std::string& path = settings.initial_model;
   REQUIRE(H5Lexists(file, kSavedModels, H5P_DEFAULT) > 0, "--init: {} holds no model; a run stores one with --save-model average", path);
   const hdf5::Handle config = hdf5::take(H5Gopen2(file, "config", H5P_DEFAULT), H5Gclose, "--init: {} is not a result", path);
-  for (const char* option : {"model", "norm"}) {
+  for (const char* option : {"model", "norm", "pixels"}) {
     const std::string saved = hdf5::read_text(config, option).value_or("unknown");
     REQUIRE(saved == settings.options.text(option), "--init: {} was trained with --{} {}, not {}", path, option, saved,
             settings.options.text(option));

@@ -95,7 +95,7 @@ std::string Trace::coverage() const {
   constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
   int64_t full_in_step = timeline_.has_dropped_spans() ? timeline_.spans().back().step + 1 : kNever;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &full_in_step, 1, MPI_INT64_T, MPI_MIN, communicator_.handle()));
-  if (full_in_step == kNever) return "all steps";
+  if (full_in_step == kNever) return "not cut off";
   return fmt::format("cut off in step {}, at {} spans a rank", full_in_step, kMostSpans / communicator_.size());
 }
 

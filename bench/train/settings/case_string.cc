@@ -93,8 +93,6 @@ Options from_case_string(const std::string& text) {
 std::string result_path_in(const std::string& folder, const std::string& case_string, const std::string& variant) {
   const std::string run = variant.empty() ? case_string : case_string + " " + variant;
   const std::string digits = fmt::format("-{:08x}", crc32_z(0, reinterpret_cast<const Bytef*>(run.data()), run.size()));
-  std::string long_name = run;
-  std::ranges::replace_if(long_name, [](char c) { return c == '/' || c == ':'; }, '_');
 
   std::set<std::string> existing;  // sorted, so that all ranks choose the same
   std::error_code ignored;         // a missing folder is reported when the result is created
@@ -102,7 +100,7 @@ std::string result_path_in(const std::string& folder, const std::string& case_st
     std::filesystem::path stem = entry.path().stem();
     if (stem.extension() == ".running" || entry.path().extension() == ".checkpoint") stem = stem.stem();
     const std::string name = stem.string();
-    if (!name.starts_with('.') && (name.ends_with(digits) || name == long_name)) existing.insert(name);
+    if (!name.starts_with('.') && name.ends_with(digits)) existing.insert(name);
   }
   const Options options = from_case_string(case_string);
   const auto word = [&](const char* option) { return file_name_word(options.text(option)); };

@@ -86,6 +86,8 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
     std::string value = "true";
     if (equals != std::string::npos) {
       value = word.substr(equals + 1);
+      REQUIRE(option.default_value != "false" || value == "true" || value == "false", "--{} must be true or false, not '{}'", option.name,
+              value);
     } else if (option.default_value == "false") {
       REQUIRE(is_last || words[i + 1].starts_with('-'), "{} takes no value, but '{}' follows it", word, words[i + 1]);
     } else {
@@ -203,7 +205,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   if (given.contains("model") && parse_python_file(given["model"]))
     for (const char* name : {"dataset", "norm"}) line.options.set(name, kOwn);
   for (const auto& [name, value] : given) {
-    if (std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
+    if (value == "true" && std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
     if (!line.options.all().contains(name)) continue;
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);
     line.options.set(name, value);
@@ -216,6 +218,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words) {
   line.variant = given["variant"];
   line.trace = given["trace"];
   if (given.contains("time-on")) line.time_on = split_at(',', given["time-on"]);
+  REQUIRE(line.time_on.empty() || (line.trace.empty() && given["save-model"] == "none"),
+          "--time-on trains nothing, so omit --trace and --save-model");
   const auto normal = [](const std::string& path) { return (std::filesystem::current_path() / path).lexically_normal(); };
   REQUIRE(line.trace.empty() || normal(line.trace) != normal(line.out), "--trace and --out must name different files, not both {}",
           line.out);

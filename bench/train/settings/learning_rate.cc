@@ -40,6 +40,7 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
       warmup_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule has a negative length", part);
     } else if (name == "inverse" && has_argument && !has_second) {
+      REQUIRE(halving_.count == 0, "--lr-schedule '{}' has inverse twice", schedule);
       halving_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(halving_.count > 0, "'{}' in --lr-schedule needs a positive number of epochs", part);
     } else if (name == "cosine") {

@@ -142,6 +142,17 @@ bool reduces_by_library(const Options& options, const ChosenAlgorithm& algorithm
   return true;
 }
 
+/// Whether every edge has its reverse, with the same mixing weight.
+bool is_undirected(const topology::Topology& topology) {
+  if (topology.name == "complete") return true;  // without building its edges
+  if (!std::ranges::all_of(topology.graphs, &topology::Graph::is_symmetric)) return false;
+  if (!topology.has_weights()) return true;
+  for (int phase = 0; phase < topology.period; ++phase)
+    for (int lane = 0; lane < topology.lanes; ++lane)
+      if (!topology::has_symmetric_weights(topology.mixing(phase, lane))) return false;
+  return true;
+}
+
 /// Checks and stores who takes part: --absence, and the `fraction` of a federated algorithm.
 void read_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
   const auto has_rounds = [](const AlgorithmEntry& entry) {
@@ -157,9 +168,9 @@ void read_participation(const ChosenAlgorithm& algorithm, Settings& settings) {
   if (absence == "none") return;
   REQUIRE(algorithm.entry.tolerates_absence, "--absence {}: {} has no rule for absent workers; these algorithms have one: {}", absence,
           algorithm.entry.name, algorithms_with(&AlgorithmEntry::tolerates_absence));
-  for (const topology::Graph& graph : settings.topology.graphs)
-    REQUIRE(graph.is_complete() || graph.is_symmetric(), "--absence {} keeps the mean model only on undirected graphs, which {} is not",
-            absence, settings.topology.name);
+  REQUIRE(is_undirected(settings.topology),
+          "--absence {} keeps the mean model only on undirected graphs with symmetric weights, which {} is not", absence,
+          settings.topology.name);
   if (!located.empty()) settings.hyper.absence = Absence(located, settings.workers, settings.hyper.seed);
 }
 
@@ -216,6 +227,11 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
     settings.eval_every = positive_duration(options, "eval-every");
   }
   settings.eval_samples = positive(options, "eval-samples", int64_t{1} << 40);
+  if (settings.is_quadratics) {  // the known optimum is that of all functions together
+    REQUIRE(options.text("eval-samples") == Options().text("eval-samples"),
+            "quadratics are evaluated on all {} functions, so omit --eval-samples {}", settings.workers, settings.eval_samples);
+    settings.eval_samples = std::max<int64_t>(settings.eval_samples, settings.workers);
+  }
   settings.eval_full = options.integer("eval-full");
   REQUIRE(settings.eval_full >= 0, "--eval-full must be at least 0, not {}", settings.eval_full);
   settings.eval_workers = static_cast<int>(positive(options, "eval-workers", std::numeric_limits<int>::max()));
@@ -241,8 +257,6 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
     settings.stop_at = options.number("stop-at");
     REQUIRE(*settings.stop_at > 0, "--stop-at must be positive, not {}", target);
     REQUIRE(settings.is_quadratics, "--stop-at {} is for quadratics, whose optimum is known, not for {}", target, options.text("model"));
-    REQUIRE(settings.eval_samples >= settings.workers, "--stop-at {} needs the loss of all {} functions, but --eval-samples is {}", target,
-            settings.workers, settings.eval_samples);
   }
 }
 

@@ -158,7 +158,9 @@ class NamesAndSizes(TrainTest):
                     "gradient_tracking keeps no model .* d_psgd",
                     "--algorithm gradient_tracking --eval-point before_mixing",
                 ),
-                ("all 16 functions", "--dataset quadratics --stop-at 0.1 --eval-samples 4"),
+                ("all 16 functions", "--dataset quadratics --eval-samples 4"),
+                ("inverse twice", "--lr-schedule inverse:1,inverse:1000"),
+                ("true or false", "--preflight=no"),
             ]
         )
         for algorithm in ("fedavg:epochs=1,every=5", "skewscout:over=fedavg,epochs=1"):

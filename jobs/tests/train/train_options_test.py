@@ -209,7 +209,7 @@ class Formulas(RunTest):
                 else:
                     c, z = c - p @ c + (z - x) / (RATE * steps[:, None]), p @ x
                 assert_close(got["trajectory"][got["step"][row]], np.tile(z, (N, 1)))
-                assert_close(got["train_loss"][row], loss / (np.diff(got["step"])[row - 1] * N * BATCH))
+                assert_close(got["train_loss"][row], loss / (2 * SHARDS.sum()))
                 assert_close(
                     got["virtual_seconds"][row], row * 2 * SHARDS.max() * 0.001
                 )  # all wait for the largest shard

@@ -47,7 +47,7 @@ class TraceTest(FolderTest):
     def test_the_spans_add_up_to_the_seconds_of_the_result(self):
         options = [*SMALL, "--algorithm", "choco", "--codec", "sign"]
         done = self.train(*options, "--out", "traced.h5", "--trace", "deeper/trace.json")
-        self.assertIn("trace: deeper/trace.json (all steps)", done.stdout, done.stderr)
+        self.assertIn("trace: deeper/trace.json (not cut off)", done.stdout, done.stderr)
         self.train(*options, "--out", "plain.h5")
         events = json.loads((self.folder / "deeper/trace.json").read_text())["traceEvents"]
         names = {event["args"]["name"]: event.get("tid") for event in events if event["ph"] == "M"}
