@@ -16,6 +16,7 @@ from skewbench.analysis.sweeps.case import Case
 from skewbench.analysis.sweeps.sweep_file import EXAMPLES
 
 FUNCTIONS = ("task", "algorithm")  # the options that may be objects of this interpreter
+SWITCHES = ("as_published", "eval_own", "preflight", "trajectory", "save_model", "trace")  # off unless they are given
 
 
 @dataclass
@@ -50,7 +51,9 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
         request = Request(answer.case, table, answer.config | variant, answer.build_hash, label, pickled=pickled)
         first = distinct.setdefault(request.name, request)
         if _outside_the_case(first) != _outside_the_case(request):
-            raise Error(f"{first.label} and {label} have the same case string; train them with different out=")
+            raise Error(
+                f"{first.label} and {label} have the same case string; train them in two calls with different out="
+            )
     return list(distinct.values())
 
 
@@ -70,6 +73,8 @@ def _tables(options: dict, cases: Iterable[dict] | None) -> list[dict]:
     tables = list(cases)
     if not tables or not all(isinstance(table, dict) for table in tables):
         raise Error("cases= must be a list of dicts, such as [dict(algorithm='relaysgd', topology='chain')]")
+    if any("out" in table for table in tables):
+        raise Error("out= holds for all cases, so call train once for each folder")
     return [options | {name.replace("-", "_"): value for name, value in table.items()} for table in tables]
 
 
@@ -102,6 +107,8 @@ def _as_text(combination: dict, scratch: Path, files: dict[tuple[str, int], str]
         elif name in FUNCTIONS and str(value).startswith(EXAMPLES):
             file, colon, arguments = str(value).partition(":")
             value = f"{paths.find(file)}{colon}{arguments}"
+        if value is False and name not in SWITCHES:
+            raise Error(f"{name}= needs a value, not False; None leaves it at its default")
         if value is not None and value is not False:
             options[name.replace("_", "-")] = value
     return options

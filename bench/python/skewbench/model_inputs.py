@@ -33,7 +33,8 @@ class ModelCaller:
         self._model = task.model
         self._passed = None  # the ids of what the model has received, while describe_dropped() runs
         self._model_computes_loss = task.loss is None
-        self._split_column = task.labels if isinstance(task.labels, str) else None
+        splits = (task.labels, task.test_labels, task.groups, task.test_groups)
+        self._split_columns = {column for column in splits if isinstance(column, str)}
 
         forward = getattr(task.model, "_orig_mod", task.model).forward  # torch.compile hides the signature
         try:
@@ -69,8 +70,7 @@ class ModelCaller:
 
         `batch` was collated from samples like `sample`. compute(batch) calls this object and the loss.
         """
-        columns = batches.columns(batch)
-        columns.pop(self._split_column, None)
+        columns = {name: value for name, value in batches.columns(batch).items() if name not in self._split_columns}
         is_opaque = any(
             isinstance(layer, torch.jit.ScriptModule) or hasattr(layer, "_orig_mod") for layer in self._model.modules()
         )
@@ -86,7 +86,7 @@ class ModelCaller:
         not_collated = []
         if isinstance(sample, Mapping) and isinstance(batch, Mapping):
             renamed = batches.target_key(sample) if batches.target_key(batch) else None
-            not_collated = [key for key in sample if key not in batch and key not in (renamed, self._split_column)]
+            not_collated = [key for key in sample if key not in batch and key not in (renamed, *self._split_columns)]
         reasons = (
             (not_collated, "collate= returns nothing of that name"),
             (not_taken, f"forward({', '.join(self._names)}) has no argument of that name"),
@@ -102,7 +102,8 @@ class ModelCaller:
         passes_target = self._model_computes_loss and target_key is not None
         inputs = {name: value for name, value in batch.items() if name != target_key}
         named = {name: value for name, value in inputs.items() if name in self._names}
-        inputs.pop(self._split_column, None)
+        for column in self._split_columns:
+            inputs.pop(column, None)
         tensors = {name: value for name, value in inputs.items() if torch.is_tensor(value)}
 
         if named or (self._takes_any_name and not self._has_required_argument):

@@ -112,6 +112,7 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
         raise Error(
             f"{file} will not be overwritten, but {outcome.reason or 'holds another case'}; choose another out="
         )
+    place = None
     if outcome.complete:
         reason = "again=True" if again else _why_insufficient(outcome, request)
         if not reason:
@@ -124,6 +125,8 @@ def _obtain(request: Request, scratch: Path, callback: Callable | None, again: b
             print(f"training again ({reason}); the earlier result is now {place}", flush=True)
 
     exit_code, log = _run(_arguments(request.options | {"out": file}), progress, listener.poll)
+    if place and exit_code != 0 and not any(map(_EVALUATION_LINE.search, log)):  # the driver has refused the run
+        place.rename(file)
     _report_messages(exit_code, [grid.shorten(line, scratch) for line in log], progress)
     outcome = sweep_cases.find_case(folder, request)
     if not outcome.complete:
@@ -355,4 +358,5 @@ def _report_messages(exit_code: int, log: list[str], was_printed: bool) -> None:
         raise Error("the run was asked to stop; the same call resumes it from its checkpoint")
     if not was_printed:  # it may hold a traceback
         sys.stderr.writelines(f"{line}\n" for line in log if not line.startswith((*_MESSAGE_PREFIXES, "epoch ")))
-    raise Error(messages[0] if messages else f"the run ended with exit code {exit_code}")
+    distinct = dict.fromkeys(messages)  # all of them, since a task may print a line that looks like one
+    raise Error("; ".join(distinct) or f"the run ended with exit code {exit_code}")

@@ -132,13 +132,16 @@ class Worker:
     def state(self, name: str, initial: Tensor | float | None = None) -> Tensor:
         """Returns a tensor that this worker keeps between steps and in checkpoints. Change it in place.
 
-        The first call with a name declares it, as a copy of `initial`, or as zeros like `x`.
+        The first call with a name declares it, as a copy of `initial`, or as zeros like `x`. A plain number gets the
+        type of `x`.
         """
         if not isinstance(name, str):
             raise Error(f"w.state() needs a name, not {describe_value(name)}")
         if name not in self._state:
             if initial is None:
                 initial = torch.zeros_like(self._model)
+            elif type(initial) in (int, float):  # an integer tensor would truncate what is copied into it
+                initial = torch.tensor(initial, dtype=self._model.dtype)
             state = self._state[name] = torch.as_tensor(initial).detach().clone()
             if state.layout == torch.strided and state.numel() > 0:
                 self._unchanged[name] = state.flatten()[0].item()

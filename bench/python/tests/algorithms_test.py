@@ -161,6 +161,11 @@ def test_the_model_changes_as_any_tensor_would(body):
     assert worker._model.tolist() == [2] * 16
 
 
+def test_a_state_that_starts_as_an_integer_holds_fractions():
+    worker = take_steps("def algorithm(w): w.x.fill_(w.state('s', 0).fill_(0.5))")._workers[0]
+    assert worker._model.tolist() == [0.5] * 16
+
+
 def test_only_states_that_no_step_writes_count_as_unchanged():
     body = "w.state('lost', 1.0); w.state('reset').zero_(); w.state('raw').data += 1; w.state('mask', torch.rand(3))"
     assert take_steps(f"def algorithm(w): {body}").unchanged("0") == ["w.state('lost')"]

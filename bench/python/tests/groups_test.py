@@ -11,6 +11,7 @@ from skewbench.analysis.report import table
 from skewbench.analysis.report.result_table import Grid
 from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.fixture import capture
+from skewbench.model_inputs import ModelCaller
 from skewbench.paths import program
 from skewbench.task_runner import TaskRunner
 
@@ -60,6 +61,12 @@ def test_workers_hold_whole_groups_and_are_scored_on_them(tmp_path):
     block = table.all_blocks(sweep, Grid(sweep.cases, "own"))["own"]
     assert block.rows[0][1] == f"{100 * rows.own_accuracy.iloc[-1]:.1f}"
     assert any("up to 1 in a run" in note for note in block.notes)
+
+
+def test_the_column_of_groups_is_no_input_of_the_model():
+    task = NAMES["task"](None)
+    batch = dict(input=torch.ones(2, 3), label=torch.tensor([0, 1]), writer=torch.tensor([7, 8]))
+    assert ModelCaller(task)._call_with_columns(batch).equal(task.model(batch["input"]))
 
 
 def test_groups_take_the_forms_of_labels():

@@ -184,6 +184,10 @@ def test_a_grid_is_trained_once_and_checked_before(folder):
         skewbench.train(algorithm=["d_psgd", "absent"], **options)
     with pytest.raises(skewbench.Error, match="ranks=1 and ranks=2 have the same case"):
         skewbench.train(**options | dict(ranks=[1, 2]))
+    with pytest.raises(skewbench.Error, match="momentum= needs a value, not False"):
+        skewbench.train(momentum=False, **options)
+    with pytest.raises(skewbench.Error, match="out= holds for all cases"):
+        skewbench.train(cases=[dict(out="elsewhere")], **options)
     assert list(folder.iterdir()) == []
 
     first = skewbench.train(**options)
@@ -202,6 +206,14 @@ def test_without_out_results_last_as_long_as_the_interpreter():
     rows = skewbench.train(epochs=7, **QUADRATICS)
     assert skewbench.train(epochs=7, **QUADRATICS).equals(rows)
     assert not skewbench.train(epochs=7, again=True, **QUADRATICS).seconds_total.equals(rows.seconds_total)
+
+
+def test_a_refused_run_leaves_the_earlier_result_in_place(folder):
+    options = QUADRATICS | dict(epochs=2, out=folder / "run.h5", trace=folder / "trace.json")
+    skewbench.train(**options)
+    with pytest.raises(skewbench.Error, match="trace.json exists"):
+        skewbench.train(again=True, **options)
+    assert (folder / "run.h5").exists()
 
 
 def test_a_callback_hears_a_run_under_way_and_may_end_it(folder, monkeypatch):
