@@ -51,6 +51,7 @@ def comparison(a: CommResult, b: CommResult) -> str:
         name = "/".join(_axis_text(axis, left) for axis in varied)  # one column, so that verdicts fit beside it
         rows.append([name, *_cells(left, right)])
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
+    notes.append("the intervals cover variation within a run, not between runs, so repeat a run to see its noise")
     if any(left["oversubscribed"] or right["oversubscribed"] for left, right in pairs):
         notes.append("*: more ranks than cores, so the row is UNCLEAR")
     if max(len(a.rows), len(b.rows)) > len(pairs):
@@ -85,7 +86,7 @@ def _differences(a: CommResult, b: CommResult) -> str:
             continue
         lines.append(name)
         for head, value, other in (("  A  ", left, right), ("  B  ", right, left)):
-            if name == "settings":  # long, and mostly the same
+            if name in ("argv", "settings"):  # long, and mostly the same
                 value = " ".join(word for word in value.split() if word not in other.split())
             if re.fullmatch(r"\d+\.\d+(e[-+]\d+)?", value):
                 value = f"{float(value):.4g}"

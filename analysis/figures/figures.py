@@ -72,7 +72,10 @@ def _accuracy(grid: Grid) -> Quantity:
 
 
 def _time(grid: Grid) -> Quantity:
-    return Quantity(f"{CLOCKS[grid.clock]} (s)", lambda run: run.seconds(grid.clock), log=True)
+    def seconds(run: Run) -> np.ndarray:
+        return np.where(run.rows["step"] > 0, run.seconds(grid.clock), 0)  # a log axis leaves out the start
+
+    return Quantity(f"{CLOCKS[grid.clock]} (s)", seconds, log=True)
 
 
 def _time_caption(grid: Grid) -> str:

@@ -158,9 +158,12 @@ class Scoreboard:
             data, _ = Counter(data_of(score.cell) for score in others).most_common(1)[0]
             rows.append([f"others, mostly {data}", *_counts(others)])
         rows.append(["total", *_counts(self.scores)])
-        margins = [f"{score.cell.margin_text} of {_measure(score.cell)}" for score in self.scores if score.by_rate]
+        by_measure = _grouped([score for score in self.scores if score.by_rate], lambda score: _measure(score.cell))
+        margins = []
+        for measure, scores in by_measure.items():
+            margins.append(f"{unique((score.cell.margin_text for score in scores), ' or ')} of {measure}")
         notes = [
-            f"agree: within {unique(margins, ' or ') or 'a margin'}, with 95 % confidence",
+            f"agree: within {', or '.join(margins) or 'a margin'}, with 95 % confidence",
             "no verdict: the paper's set-up is not known, or the suite lacks its method or network",
         ]
         return Block("", ["published numbers", *COUNTED.values()], rows, 1, notes)

@@ -135,9 +135,8 @@ def table(entrants: list[Entrant], title: str) -> layout.Block:
         time = _seconds_text(median.time)
         rows.append([entrant.name, time, _range_text(entrant), median.steps, layout.bytes_text(median.sent)])
     seeds = len(entrants[0].runs)
-    notes = [
-        f"seconds, steps and bytes sent per worker: of the median of {seeds} seeds, or of its whole run if it missed"
-    ]
+    chosen = f"the median of {seeds} seeds" if seeds > 1 else "one seed"
+    notes = [f"seconds, steps and bytes sent per worker: of {chosen}, or of its whole run if it missed"]
     for entrant in in_order(entrants):
         median = entrant.median
         if not median.has_arrived:

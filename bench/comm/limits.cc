@@ -12,7 +12,7 @@ namespace skewbench::bench_comm {
 
 PingPong::PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes) : communicator_(communicator), a_(a), b_(b) {
   REQUIRE(bytes <= std::numeric_limits<int>::max(), "a ping-pong message must be below 2 GiB, not {} bytes", bytes);
-  message_.resize(static_cast<std::size_t>(bytes));
+  if (communicator.rank() == a || communicator.rank() == b) message_.resize(static_cast<std::size_t>(bytes));
 }
 
 void PingPong::round() {

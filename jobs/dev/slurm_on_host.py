@@ -1,4 +1,6 @@
-"""A Slurm cluster on this host, for tests: munged, slurmctld and several slurmd, all writing to one folder.
+"""A Slurm cluster on this host, for tests and trials: munged, slurmctld and several slurmd, all writing to one folder.
+
+    python -m skewbench.jobs.dev.slurm_on_host [COMMAND...]
 
     with LocalSlurm(folder) as cluster:
         subprocess.run(["sbatch", script], env=cluster.environment)
@@ -14,6 +16,8 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -160,3 +164,16 @@ class LocalSlurm:
             last_lines = log.read_text().splitlines(keepends=True)[-5:]
             text += f"{log.name}: {''.join(last_lines)}"
         return text
+
+
+def main() -> None:
+    """Runs the arguments, or else a shell, with a cluster whose jobs end when they do."""
+    if reason := missing():
+        sys.exit(f"slurm_on_host: {reason}")
+    with tempfile.TemporaryDirectory() as folder, LocalSlurm(Path(folder)) as cluster:
+        print(f"Slurm has the nodes {', '.join(cluster.nodes)} until this shell or command ends.", flush=True)
+        sys.exit(subprocess.run(sys.argv[1:] or ["bash"], env=cluster.environment).returncode)
+
+
+if __name__ == "__main__":
+    main()

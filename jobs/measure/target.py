@@ -100,3 +100,4 @@ class Target:
         script.write_text(text + "\n")
         job = slurm.sbatch(script)
         print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")
+        print(f"`squeue -j {job}` shows whether it is still waiting, and why")

@@ -188,11 +188,14 @@ def announce(runner: Runner, file: SweepFile, networks: list[Network]) -> bool:
     if not due and not file.untuned():
         return False
     trials = TRIALS * len(file.untuned())
-    steps = sum(_steps(case.config["epochs"]) for case in due) + trials * _steps(file.tune["epochs"])
     start_seconds, step_seconds = _probe(due[0] if due else unstored(file)[0].case)
-    seconds = ((len(due) + trials) * start_seconds + steps * step_seconds) / min(runner.settings.jobs, launch.cores())
+    run_seconds = sum(start_seconds + _steps(case.config["epochs"]) * step_seconds for case in due)
+    trial_seconds = trials * (start_seconds + _steps(file.tune["epochs"]) * step_seconds)
+    seconds = 0.0
+    for work, at_once in ((run_seconds, len(due)), (trial_seconds, len(file.untuned()))):  # a search is serial
+        seconds += work / max(1, min(at_once, runner.settings.jobs, launch.cores()))
     say(
-        f"To train: {len(due)} runs and about {trials} trials of learning rates. That takes roughly "
+        f"Runs to train: {len(due)}. Trials of learning rates: about {trials}. That takes roughly "
         f"{duration(seconds)}, judged by {PROBE_STEPS} steps. Ctrl-C stops, and the same command resumes."
     )
     return True

@@ -107,7 +107,7 @@ class Cluster:
         lines = ["#!/bin/bash -l" if self.modules else "#!/bin/bash"]
         lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
         if self.modules:
-            lines.append(f"module load {shlex.join(self.modules)}")
+            lines.append(f"module load {shlex.join(self.modules)} || exit")
         lines.append(f"cd {work} || exit")
         return "\n".join(lines) + "\n"
 

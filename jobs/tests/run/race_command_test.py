@@ -111,7 +111,7 @@ def test_a_guest_is_announced_tuned_and_trained_once(cli, tmp_path):
     arguments = ["race", "--algorithm", "d2", "--only", "nobody", "--target", 100, "--network", "ethernet"]
     arguments += [f"--set={setting}" for setting in settings]
     printed = cli(*arguments, SKEWBENCH_WORK=str(tmp_path)).stdout
-    assert printed.startswith("To train: 1 runs and about 5 trials")
+    assert printed.startswith("Runs to train: 1. Trials of learning rates: about 5.")
     assert re.search(r"(?m)^D² \(ring\) ", printed)
     assert (tmp_path / "results/runs/race/race.svg").exists()
     assert cli(*arguments, "--dry-run", SKEWBENCH_WORK=str(tmp_path)).stdout == "Nothing needs training.\n"
