@@ -1,4 +1,6 @@
 // Tests of the papers' networks, which are too large to check tensor by tensor, and of layers that depend on the position in the run.
+#include <cstdlib>
+
 #include "bench/train/models/network.h"
 #include "bench/train/models/network_cases.h"
 
@@ -7,7 +9,14 @@ namespace {
 
 using namespace network_cases;
 
-class PublishedNetworks : public testing::TestWithParam<Case> {};
+class PublishedNetworks : public testing::TestWithParam<Case> {
+  void SetUp() override {
+    const std::string model = GetParam().model;
+    const char* const full = std::getenv("SKEWBENCH_TEST_FULL");
+    if ((model == "resnet152" || model == "vgg19") && !(full && *full))
+      GTEST_SKIP() << "make test-full runs it; resnet50 and vgg11 have the same layers";
+  }
+};
 INSTANTIATE_TEST_SUITE_P(Smallest, PublishedNetworks, testing::ValuesIn(kPublished),
                          [](const auto& at) { return std::string(at.param.model); });
 
