@@ -99,5 +99,5 @@ class Target:
         script.parent.mkdir(parents=True, exist_ok=True)
         script.write_text(text + "\n")
         job = slurm.sbatch(script)
+        print(f"`squeue -j {job}` shows whether the job is still waiting, and why")
         print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")
-        print(f"`squeue -j {job}` shows whether it is still waiting, and why")

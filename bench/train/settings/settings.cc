@@ -228,7 +228,7 @@ void read_evaluation(const Options& options, const AlgorithmEntry& algorithm, Se
   }
   settings.eval_samples = positive(options, "eval-samples", int64_t{1} << 40);
   if (settings.is_quadratics) {  // the known optimum is that of all functions together
-    REQUIRE(options.text("eval-samples") == Options().text("eval-samples"),
+    REQUIRE(settings.eval_samples >= settings.workers || options.text("eval-samples") == Options().text("eval-samples"),
             "quadratics are evaluated on all {} functions, so omit --eval-samples {}", settings.workers, settings.eval_samples);
     settings.eval_samples = std::max<int64_t>(settings.eval_samples, settings.workers);
   }

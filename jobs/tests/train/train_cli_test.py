@@ -164,7 +164,7 @@ class NamesAndSizes(TrainTest):
             ]
         )
         for algorithm in ("fedavg:epochs=1,every=5", "skewscout:over=fedavg,epochs=1"):
-            self.assert_refused("length of a round twice", *small(algorithm=algorithm, topology="complete"))
+            self.assert_refused("by every, so omit epochs", *small(algorithm=algorithm, topology="complete"))
 
     def test_cases(self):
         self.refuse_all(

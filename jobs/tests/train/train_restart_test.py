@@ -252,7 +252,7 @@ class Restart(RunTest):
             message,
             rf"(?m)^train: {re.escape(str(path))} belongs to case \S*lr=0\.2\S*, not \S*lr=0\.1\S*; move it away$",
         )
-        self.assertIn("move it away", self.ended(self.start({**ON_REQUEST, "trajectory": "true"}, 1, self.out), 1))
+        self.assertIn("move it away", self.ended(self.start({**ON_REQUEST, "trajectory": ""}, 1, self.out), 1))
         path.unlink()
         self.restart("A checkpoint of another case", "the run fails and names the file", left=["run.interrupted-1.txt"])
 
