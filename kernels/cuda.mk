@@ -13,7 +13,7 @@ COUNT_WORK = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device 
 cuda-report: setup
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
 	$(if $(NVCC),$(COUNT_WORK) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
-	$(PYTHON) -m skewbench.jobs.gpu.cuda_report --json $(BUILD)/cuda/report.json
+	$(PYTHON) -m skewbench.jobs.gpu.cuda_report
 
 # Times translated kernels against plain C++.
 bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed)

@@ -15,8 +15,6 @@ import re
 import shutil
 import sys
 from collections.abc import Iterator, Sequence
-from dataclasses import fields, is_dataclass
-from pathlib import Path
 
 import click
 
@@ -107,21 +105,9 @@ def print_table(rows: Iterator[Sequence]) -> None:
         print("  ".join(cells).rstrip())
 
 
-def plain(value: object) -> object:
-    """Converts a value to JSON types. dataclasses.asdict would corrupt a Counter by counting its items."""
-    if is_dataclass(value):
-        return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
-    if isinstance(value, dict):
-        return {str(key): plain(part) for key, part in value.items()}
-    if isinstance(value, (list, tuple)):
-        return [plain(part) for part in value]
-    return value
-
-
 @click.command()
 @click.option("--only", default="", metavar="REGEX", help="Only kernels whose name matches.")
-@click.option("--json", "json_path", type=Path, metavar="FILE", help="Also write both tables to FILE.")
-def main(only: str, json_path: Path | None) -> None:
+def main(only: str) -> None:
     """Report the resources and memory traffic of CUDA kernels without a GPU."""
     if not shutil.which("nvcc"):
         sys.exit("cuda_report: nvcc was not found, so there are no CUDA kernels to report on")
@@ -149,10 +135,6 @@ def main(only: str, json_path: Path | None) -> None:
         counted = {launch["kernel"] for case in counts for launch in case["launches"]}
         if uncounted := sorted({kernel.name for kernel in shown if kernel.mangled not in counted}):
             print(f"# Not launched by any case above: {', '.join(uncounted)}")
-    if json_path:
-        json_path.write_text(
-            json.dumps({"schema": 1, "kernels": [plain(kernel) for kernel in kernels], "counts": counts}, indent=1)
-        )
     print()
     for problem in problems:
         print(f"NOT AS EXPECTED  {problem}")

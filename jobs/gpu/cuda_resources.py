@@ -106,11 +106,7 @@ def read_file(source: Path, kept: Path, expected: dict | None = None) -> list[Ke
             ):
                 raise Error(f"{source}: {mangled} has registers, but no code or no report for {architecture}")
             reported = ptxas[mangled, architecture]
-            usage.spill_stores, usage.spill_loads, usage.barriers = (
-                reported.spill_stores,
-                reported.spill_loads,
-                reported.barriers,
-            )
+            usage.spill_stores, usage.spill_loads = reported.spill_stores, reported.spill_loads
             kernel = Kernel(
                 names[mangled],
                 mangled,

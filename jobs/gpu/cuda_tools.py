@@ -53,7 +53,6 @@ class Usage:
     local: int = 0
     spill_stores: int = 0
     spill_loads: int = 0
-    barriers: int = 0
 
 
 def parse_usage(text: str) -> dict[str, Usage]:
@@ -81,7 +80,6 @@ def parse_ptxas(text: str) -> dict[tuple[str, str], Usage]:
             usages[key].stack, usages[key].spill_stores, usages[key].spill_loads = map(int, found.groups())
         elif found := re.search(r"Used (\d+) registers", line):
             usages[key].registers = int(found[1])
-            usages[key].barriers = int(n[1]) if (n := re.search(r"used (\d+) barriers", line)) else 0
             usages[key].shared = int(n[1]) if (n := re.search(r"(\d+) bytes smem", line)) else 0
             key = None
     return usages

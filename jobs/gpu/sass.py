@@ -196,7 +196,6 @@ class Summary:
     loop_loads: Counter = field(default_factory=Counter)  # the same, in loops only
     loop_stores: Counter = field(default_factory=Counter)
     local: int = 0  # local memory accesses
-    generic: int = 0  # accesses through generic addresses
     tensor: Counter = field(default_factory=Counter)  # opcode -> number
     loop_tensor: int = 0
     slots: int = 0  # see step_slots()
@@ -216,8 +215,6 @@ def summarise(function: Function) -> Summary:
             summary.loop_stores[instruction.width] += i in inside
         elif name in ("LDL", "STL"):
             summary.local += 1
-        elif name in ("LD", "ST"):
-            summary.generic += 1
         elif name in TENSOR:
             summary.tensor[instruction.opcode] += 1
             summary.loop_tensor += i in inside

@@ -108,7 +108,7 @@ def columns(batch: object, name: str = "") -> dict[str, object]:
     return {path: leaf for key, value in parts.items() for path, leaf in columns(value, key).items()}
 
 
-def are_equal(a: object, b: object) -> bool:
+def have_equal_values(a: object, b: object) -> bool:
     """Returns whether the dense tensors of two batches are equal. NaN counts as 0."""
     for x, y in zip(columns(a).values(), columns(b).values()):
         if torch.is_tensor(x) and x.layout == torch.strided and not torch.equal(x.nan_to_num(), y.nan_to_num()):

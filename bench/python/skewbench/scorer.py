@@ -235,14 +235,15 @@ class Scorer:
             self._divided = [len({term.divisor for term in terms}) > 1 for terms in zip(*alike)]
         if any(self._divided):
             rules.insert(0, "divisors")
-        for self._rule in rules:
+        for rule in rules:
             sums = _LossSums()
             for part in parts:
-                sums.add(part.weighted(self._rule, self._divided))
+                sums.add(part.weighted(rule, self._divided))
             total, weight = sums.total()
-            expected = whole.loss if self._rule == "sum" else whole.loss * weight
+            expected = whole.loss if rule == "sum" else whole.loss * weight
             if whole.is_linear and math.isclose(total, expected, rel_tol=max(1e-4, whole.rounding)):
-                if self._rule == "sum":
+                self._rule = rule
+                if rule == "sum":
                     self.notes.append("the loss is a sum over the batch; the test loss is that sum per sample")
                 return
         self._rule = "divisors" if any(self._divided) else "samples"

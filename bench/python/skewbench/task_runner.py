@@ -107,7 +107,7 @@ class TaskRunner:
                 self._flat.release()
 
         self.notes += self._call_model.describe_dropped(task.train[0], probes[0].load(), compute)
-        if not batches.are_equal(self._first_batch, self._spread_batch(PROBE_SAMPLES).load()):
+        if not batches.have_equal_values(self._first_batch, self._spread_batch(PROBE_SAMPLES).load()):
             self.notes.append(
                 "the same samples differ when they are loaded again, so results depend on the number of ranks "
                 "(let transforms and collate= draw from the global generators of torch, random or numpy)"

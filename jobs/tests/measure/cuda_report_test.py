@@ -3,11 +3,8 @@
 BuildTest checks the real kernels. If nvcc is installed, a missing tool or build is a failure.
 """
 
-import json
-import tempfile
 import unittest
 from collections import Counter
-from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -163,7 +160,7 @@ class ReadersTest(FolderTest):
 
     def test_ptxas(self):
         usages = cuda_tools.parse_ptxas(PTXAS)
-        self.assertEqual(usages["_Z1fPf", "sm_80"], cuda_tools.Usage(40, 16, 2048, 0, 8, 12, 1))
+        self.assertEqual(usages["_Z1fPf", "sm_80"], cuda_tools.Usage(40, 16, 2048, 0, 8, 12))
         self.assertEqual(usages["_Z1fPf", "sm_90"], cuda_tools.Usage(32))
 
     def test_cuobjdump(self):
@@ -280,16 +277,9 @@ class BuildTest(unittest.TestCase):
                 self.assertIsNotNone(kernel.code, f"{kernel.name} on {kernel.architecture} was not disassembled")
         self.assertEqual(problems, [], "\n".join(problems))
 
-    def test_both_tables_as_json(self):
-        with (
-            tempfile.TemporaryDirectory() as folder,
-            mock.patch.object(
-                cuda_resources, "read_build", return_value=[kernel for kernel in self.kernels if kernel.code]
-            ),
-        ):
-            path = Path(folder) / "report.json"
-            done = CliRunner().invoke(cuda_report.main, ["--json", str(path)])
-            report = json.loads(path.read_text())
+    def test_the_command_shows_the_chosen_kernels(self):
+        with mock.patch.object(cuda_resources, "read_build", return_value=[one for one in self.kernels if one.code]):
+            done = CliRunner().invoke(cuda_report.main, ["--only", "add_kernel<2>"])
         self.assertEqual(done.exit_code, 0, done.output[-500:])
-        loads = [kernel["code"]["loads"] for kernel in report["kernels"] if kernel["name"] == "add_kernel<2>"]
-        self.assertTrue(loads and all(set(widths) == {"16", "4"} for widths in loads), loads)
+        self.assertRegex(done.output, r"(?m)^add_kernel<2> .*x16")
+        self.assertNotIn("add_kernel<3>", done.output)
