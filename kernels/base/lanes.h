@@ -18,6 +18,11 @@ namespace skewbench::lanes {
 
 #define SKEWBENCH_INLINE [[gnu::always_inline]] inline
 
+#if defined __AVX2__ && defined __FMA__
+inline constexpr bool kHasAvx2 = true;  ///< with FMA
+#else
+inline constexpr bool kHasAvx2 = false;
+#endif
 #ifdef __AVX512F__
 inline constexpr bool kHasAvx512 = true;
 #else

@@ -120,7 +120,7 @@ const device::Version<BackwardFilter>* tf32_vendor_of(const BackwardFilter&);
 struct HostKernel {
   const char* name;
   bool (*takes)(const Problem& problem);
-  /// KRSC -> the layout that forward() reads.
+  /// KRSC -> the layout that forward() reads. If null, it reads KRSC.
   void (*lay_out_filter)(const Problem& problem, const float* filter, AlignedVector<float>& laid_out);
   /// x [n,h,w,c] -> y [n,p,q,k]; bias [k] may be null; relu: max(y, 0).
   void (*forward)(const Problem& problem, int64_t n, const float* x, const float* laid_out, const float* bias, bool relu, float* y);
@@ -137,6 +137,8 @@ extern const HostKernel few_channels;  ///< conv2d_few_channels.cc
 extern const HostKernel winograd_2x2;  ///< conv2d_winograd.cc
 extern const HostKernel winograd_4x4;
 extern const HostKernel winograd_4x4_5x5;
+extern const HostKernel winograd_wide_2x2;  ///< conv2d_winograd_wide.cc
+extern const HostKernel winograd_wide_4x4;
 extern const HostKernel register_blocks;  ///< conv2d_register_blocks.cc
 extern const HostKernel sample_lanes;     ///< conv2d_sample_lanes.cc
 

@@ -30,17 +30,15 @@ class PaddedImage {
   AlignedVector<float> values_;
 };
 
-// Targets on which the blocked versions were measured to be faster.
-#if defined __AVX2__ && defined __FMA__ && !defined __AVX512F__
-inline constexpr bool kIsMeasured = true;
-#else
-inline constexpr bool kIsMeasured = false;
-#endif
+/// At stride 1, dx is the convolution of dy with the filter rotated by 180 degrees. Returns that problem.
+inline Problem rotated_problem(const Problem& problem) {
+  return {problem.p(), problem.q(), problem.k, problem.c, problem.r, problem.s, 1, problem.r - 1 - problem.pad};
+}
 
 inline constexpr int kLanes = lanes::kWidth;
 using Lanes = lanes::Float<kLanes>;
-inline constexpr int kBlock = 2 * kLanes;                 // output channels
-inline constexpr int kTile = lanes::kHasAvx512 ? 12 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
+inline constexpr int kBlock = 2 * kLanes;                // output channels
+inline constexpr int kTile = lanes::kHasAvx512 ? 8 : 6;  // outputs or taps; 6 needs 12 + 2 + 1 of 16 registers (sums, filter, input)
 
 /// Computes kTile outputs x kBlock channels. `offsets` locates each output's first input in x. `filter` is [r][s*c][kBlock]. `bias` and `y`
 /// point to the block's first channel.

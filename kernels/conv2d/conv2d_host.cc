@@ -80,11 +80,6 @@ struct FilterGradient {
   Relayout relayout;       // reorders it to KRSC unless `plain`
 };
 
-/// At stride 1, dx is the convolution of dy with the filter rotated by 180 degrees. Returns that problem.
-Problem rotated_problem(const Problem& problem) {
-  return {problem.p(), problem.q(), problem.k, problem.c, problem.r, problem.s, 1, problem.r - 1 - problem.pad};
-}
-
 /// KRSC -> CRSK, rotated by 180 degrees. The result lasts until this thread's next call.
 const float* rotate_filter(const Problem& problem, const float* filter) {
   constexpr int64_t kRows = 16;               // of the filter at a time, which fills whole cache lines of the result
@@ -101,7 +96,8 @@ const float* rotate_filter(const Problem& problem, const float* filter) {
 }  // namespace
 
 const HostKernel* host_kernel_for(const Problem& problem) {
-  for (const HostKernel* version : {&few_channels, &winograd_4x4, &winograd_2x2, &winograd_4x4_5x5, &register_blocks, &sample_lanes})
+  for (const HostKernel* version : {&few_channels, &winograd_wide_4x4, &winograd_wide_2x2, &winograd_4x4, &winograd_2x2, &winograd_4x4_5x5,
+                                    &register_blocks, &sample_lanes})
     if (version->takes(problem)) return version;
   return nullptr;
 }
@@ -236,6 +232,7 @@ void run_host(const Forward& a) {
   HostPlan::State& state = *a.plan->state;
   check_call(a.n, state.problem == a.problem && state.has_bias == bool(a.bias) && state.relu == a.relu);
   if (state.own) {
+    if (!state.own->lay_out_filter) return state.own->forward(state.problem, a.n, a.x, a.filter, a.bias, state.relu, a.y);
     if (!state.own_filter_current) {
       state.own->lay_out_filter(state.problem, a.filter, state.own_filter);
       state.own_filter_current = true;

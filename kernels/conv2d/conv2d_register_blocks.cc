@@ -25,8 +25,8 @@ constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 // filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1, which has little work per stored
 // output. AVX-512 was not measured and uses oneDNN.
 bool takes(const Problem& problem) {
-  return kIsMeasured && problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 &&
-         problem.p() * problem.q() >= kTile;
+  if (!lanes::kHasAvx2 || lanes::kHasAvx512) return false;
+  return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 && problem.p() * problem.q() >= kTile;
 }
 
 void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& blocks) {

@@ -106,16 +106,8 @@ template <class B, class Emit>
 void add_to(float* total, Samples value) { store(total, load<Samples>(total) + value); }
 
 // Shapes similar to LeNet-5. Sixteen output channels with up to four input channels fill registers without a transpose.
-bool takes([[maybe_unused]] const Problem& problem) {
-#if defined __AVX2__ && defined __FMA__
-  return problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
-#else
-  return false;
-#endif
-}
-
-void lay_out_filter(const Problem& problem, const float* filter, AlignedVector<float>& krsc) {
-  krsc.assign(filter, filter + problem.filter_size());
+bool takes(const Problem& problem) {
+  return lanes::kHasAvx2 && problem.r == 5 && problem.s == 5 && problem.c < 8 && problem.k <= (problem.c > 4 ? 16 : 7);
 }
 
 void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu, float* y) {
@@ -185,7 +177,7 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
 
 const HostKernel sample_lanes = {.name = "sample_lanes",
                                  .takes = takes,
-                                 .lay_out_filter = lay_out_filter,
+                                 .lay_out_filter = nullptr,
                                  .forward = forward,
                                  .backward_filter = backward_filter,
                                  .backward_input = backward_input};

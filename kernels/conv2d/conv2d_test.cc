@@ -135,6 +135,18 @@ const Case kCases[] = {
     {1, {8, 8, 32, 16, 5, 5, 1, 4}},
     {1, {4, 4, 16, 16, 5, 5, 1, 2}},
     {1, {8, 9, 16, 16, 5, 5, 1, 2}},
+    // the same edges with 32 channels, the fewest that Winograd takes with AVX-512
+    {9, {6, 6, 32, 32, 3, 3, 1, 1}},
+    {1, {2, 6, 32, 64, 3, 3, 1, 1}},
+    {1, {4, 4, 64, 32, 3, 3, 1, 1}},
+    {1, {8, 8, 32, 32, 5, 5, 1, 4}},
+    // Winograd for wide layers: less and more than a tile of patches, several patches an image, other paddings, and too few channels
+    {1, {4, 4, 128, 160, 3, 3, 1, 1}},
+    {2, {4, 8, 160, 128, 3, 3, 1, 1}},
+    {9, {2, 2, 128, 128, 3, 3, 1, 1}},
+    {1, {6, 4, 128, 160, 3, 3, 1, 0}},
+    {1, {2, 4, 128, 128, 3, 3, 1, 2}},
+    {1, {2, 2, 96, 128, 3, 3, 1, 1}},
     // few input channels: first layers, all remainders of a row of outputs
     {1, {28, 28, 1, 32, 5, 5, 1, 2}},
     {3, {28, 28, 1, 16, 5, 5, 1, 2}},
@@ -242,6 +254,18 @@ TEST_P(Conv2dHost, ExactOnIntegers) {
   EXPECT_TRUE(right(problem, got.dbias.span(), want.dbias.span()));
 }
 
+/// Gives all taps of a pair of channels their largest magnitude. Winograd's filter gradient computes them from the same sums.
+void share_among_taps(const Problem& problem, float* magnitude) {
+  const int64_t taps = problem.r * problem.s;
+  for (int64_t k = 0; k < problem.k; ++k)
+    for (int64_t c = 0; c < problem.c; ++c) {
+      float* const pair = magnitude + k * taps * problem.c + c;
+      float largest = 0;
+      for (int64_t tap = 0; tap < taps; ++tap) largest = std::max(largest, pair[tap * problem.c]);
+      for (int64_t tap = 0; tap < taps; ++tap) pair[tap * problem.c] = largest;
+    }
+}
+
 TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const auto& [n, problem] = GetParam();
   const Inputs in{normals<float>(problem.x_size(n), 0), normals<float>(problem.filter_size(), 1), normals<float>(problem.k, 2),
@@ -249,7 +273,10 @@ TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const Inputs absolute{magnitudes(in.x), magnitudes(in.filter), magnitudes(in.bias), magnitudes(in.dy)};
   HostPlan plan(problem, true, false);
   const Outputs got = host_outputs(problem, &plan, n, in), again = host_outputs(problem, nullptr, n, in);
-  const Outputs want = reference_outputs(problem, n, in), magnitude = reference_outputs(problem, n, absolute);
+  const Outputs want = reference_outputs(problem, n, in);
+  Outputs magnitude = reference_outputs(problem, n, absolute);
+  const HostKernel* const own = host_kernel_for(problem);
+  if (own && own->saving > 1) share_among_taps(problem, magnitude.dfilter.data());
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias}) {
     EXPECT_TRUE(within((got.*member).span(), (want.*member).span(), (magnitude.*member).span(), error_of(problem)));
     EXPECT_TRUE(same_bits((again.*member).span(), (got.*member).span()));

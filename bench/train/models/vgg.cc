@@ -18,7 +18,7 @@ Initial uniform(int64_t inputs) { return {Initial::uniform, 1 / std::sqrt(static
 
 /// `depths` lists the convolutions per stage; the first stage has `width` channels. Biases start at 0 unless random_bias is set.
 int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, bool random_bias) {
-  net.micro_batch = 16;  // measured on VGG-11, 32x32x3: depending on the CPU, 8 takes 1.0-1.2 times as long and 32 takes 0.9-1.4
+  net.micro_batch = 32;  // the filters outweigh the activations, and each micro-batch reads them from memory
   int at = 0, number = 0;
   for (int stage = 0; stage < 5; ++stage) {
     const int64_t channels = width * std::min(1 << stage, 8);
