@@ -23,7 +23,7 @@ constexpr int64_t kStripPixels = 128;  // 8 KB each of x and dy at 16 channels
 
 // Measured on an AMD EPYC 7003 with AVX2 (README.md): with 3x3 filters, 6 to 28 % faster than oneDNN forward and 17 to 29 % for the
 // filter gradient. oneDNN wins for 5x5 on small images, where it skips taps on the padding, and for 1x1, which has little work per stored
-// output. AVX-512 was not measured and uses oneDNN.
+// output. It was not measured with AVX-512, and is not used there.
 bool takes(const Problem& problem) {
   if (!lanes::kHasAvx2 || lanes::kHasAvx512) return false;
   return problem.r == 3 && problem.s == 3 && problem.c >= 16 && problem.k % kBlock == 0 && problem.p() * problem.q() >= kTile;

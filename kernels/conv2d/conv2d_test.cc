@@ -142,7 +142,7 @@ const Case kCases[] = {
     {1, {8, 8, 32, 32, 5, 5, 1, 4}},
     // Winograd for wide layers: less and more than a tile of patches, several patches an image, other paddings, and too few channels
     {1, {4, 4, 128, 160, 3, 3, 1, 1}},
-    {2, {4, 8, 160, 128, 3, 3, 1, 1}},
+    {5, {4, 8, 160, 128, 3, 3, 1, 1}},
     {9, {2, 2, 128, 128, 3, 3, 1, 1}},
     {1, {6, 4, 128, 160, 3, 3, 1, 0}},
     {1, {2, 4, 128, 128, 3, 3, 1, 2}},
@@ -276,7 +276,7 @@ TEST_P(Conv2dHost, WithinBoundAndDeterministic) {
   const Outputs want = reference_outputs(problem, n, in);
   Outputs magnitude = reference_outputs(problem, n, absolute);
   const HostKernel* const own = host_kernel_for(problem);
-  if (own && own->saving > 1) share_among_taps(problem, magnitude.dfilter.data());
+  if (own && own->saving > 1 && problem.r == 3) share_among_taps(problem, magnitude.dfilter.data());
   for (auto member : {&Outputs::y, &Outputs::dx, &Outputs::dfilter, &Outputs::dbias}) {
     EXPECT_TRUE(within((got.*member).span(), (want.*member).span(), (magnitude.*member).span(), error_of(problem)));
     EXPECT_TRUE(same_bits((again.*member).span(), (got.*member).span()));
@@ -302,7 +302,8 @@ TEST_P(Conv2dHost, ReluAndNoBias) {
 // --- repeated calls on one layer -----------------------------------------------------------------------------------
 
 TEST(Conv2dHostUse, BatchSizesShareOneFilterAndNewFiltersAreSeen) {
-  for (const Problem& problem : {Problem{8, 8, 16, 32, 3, 3, 1, 1}, Problem{9, 9, 1, 16, 5, 5, 1, 2}, Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
+  for (const Problem& problem : {Problem{8, 8, 32, 32, 3, 3, 1, 1}, Problem{2, 2, 128, 128, 3, 3, 1, 1}, Problem{9, 9, 1, 16, 5, 5, 1, 2},
+                                 Problem{6, 6, 5, 7, 3, 3, 1, 1}}) {
     HostPlan plan(problem, true, false);
     for (uint32_t round = 0; round < 2; ++round)
       for (int64_t n : {3, 1, 8, 3}) {

@@ -11,7 +11,7 @@
 // strips. Deterministic. NaNs and rounding errors spread to all outputs of a patch. A 4-tap output at the edge of a 4x4 image is off by up
 // to 45 epsilons relative to its terms, and interior outputs of larger images by less than 16. With 5x5 taps the tests allow 256.
 // A 4x4 image would exceed that in the filter gradient, and is left to oneDNN.
-// The taps of a filter gradient share their errors too, so its bound is relative to the largest tap of a pair of channels.
+// The taps of a filter gradient share their errors too, so with 3x3 taps its bound is relative to the largest tap of a pair of channels.
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>

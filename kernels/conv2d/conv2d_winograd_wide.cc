@@ -5,6 +5,7 @@
 // is transformed in blocks of 32 x 32 channels, each of which is used while it is in the cache.
 //
 // Numerics: as in conv2d_winograd.cc, but the filter gradient sums all patches in one chain. Deterministic.
+// Where samples repeat, that chain's errors add up and can exceed kError: copies of three samples gave 81 and 25 epsilons, not 64 and 4.
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>

@@ -18,7 +18,8 @@ Initial uniform(int64_t inputs) { return {Initial::uniform, 1 / std::sqrt(static
 
 /// `depths` lists the convolutions per stage; the first stage has `width` channels. Biases start at 0 unless random_bias is set.
 int convolutions(Architecture& net, const int64_t (&depths)[5], int64_t width, bool random_bias) {
-  net.micro_batch = 32;  // the filters outweigh the activations, and each micro-batch reads them from memory
+  // On small images the filters outweigh the activations, and each micro-batch reads them from memory.
+  net.micro_batch = net.shape(0).h <= 32 ? 32 : 16;
   int at = 0, number = 0;
   for (int stage = 0; stage < 5; ++stage) {
     const int64_t channels = width * std::min(1 << stage, 8);
