@@ -219,10 +219,12 @@ class TypedCaseRunner : public CaseRunner {
 
   /// Summarises the case for the log.
   std::string summary() {
+    const bool uses_weights = !find_algorithm(settings_.options.text("algorithm")).entry.has_own_weights;
     std::string text;
     for (auto [name, value] : topology_texts_) {
       std::ranges::replace(name, '_', ' ');
-      if (name == "diameter" || name == "spectral gap" || name == "smallest eigenvalue") text += fmt::format(", {} {}", name, value);
+      const bool is_of_weights = name == "spectral gap" || name == "smallest eigenvalue";
+      if (name == "diameter" || (is_of_weights && uses_weights)) text += fmt::format(", {} {}", name, value);
     }
     return fmt::format("{} of {} workers{}; {} parameters; {} steps; {} rank{}{}{}{}", settings_.topology.name, settings_.workers, text,
                        ctx_.task().layout().parameters(), steps_, communicator_.size(), communicator_.size() == 1 ? "" : "s",

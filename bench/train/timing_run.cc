@@ -3,6 +3,7 @@
 #include "bench/train/evaluation.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/trainer.h"
+#include "partitions/value_name.h"
 
 namespace skewbench::train {
 namespace {
@@ -72,8 +73,11 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   REQUIRE(!settings.hyper.absence.any() || settings.hyper.has_partial_rounds,
           "--time-on does not apply to gossip with --absence {}; train it with --network", settings.options.text("absence"));
   std::vector<exchange::Speeds> speeds;
-  for (const std::string& name : networks)
-    speeds.push_back({settings.speeds.sample_time, topology::make_network(name, settings.workers), settings.speeds.route});
+  for (const std::string& name : networks) {
+    const std::string located =
+        partitions::name_by_content(topology::with_file_prefix(name), settings.data, /*is_only_named=*/false).located;
+    speeds.push_back({settings.speeds.sample_time, topology::make_network(located, settings.workers), settings.speeds.route});
+  }
   const CaseData data = load_case(settings);
   const auto task = std::make_shared<ZeroGradients>(*make_task<float>(settings, data.dataset));
   Trainer<float> trainer(settings, data.dataset, data.partition, communicator, task);

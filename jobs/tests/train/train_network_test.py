@@ -48,6 +48,11 @@ class Times(RunTest):
             self.assertEqual([float(row["virtual_seconds"]) for row in rows], clocks(real)[1:].max(axis=1).tolist())
             self.assertEqual({row["mean_route"] for row in rows}, {route(real)})
 
+    def test_time_on_finds_a_network_in_the_data_folder(self):
+        (self.folder / "pair.csv").write_text("from,to,latency,bandwidth\na,b,1ms,1Gbit/s\n")
+        line = small(workers="2", topology="chain", data=str(self.folder))
+        self.assertIn("\npair.csv,", launch.output(TRAIN, *line, "--time-on", "pair.csv", env=launch.environment()))
+
 
 class Refusals(TrainTest):
     def test_options_without_an_effect(self):

@@ -291,3 +291,12 @@ class WholeRuns(RunTest):
         self.assertTrue(0 < last < 100)
         got, texts = contents(self.result(2, *options.items(), ("stop-at", "0.01")))
         self.assertEqual((texts["verdict"], got["loss_of_average"].tolist()), ("PASSED", losses[: last + 1].tolist()))
+
+
+class Headline(RunTest):
+    def test_only_an_algorithm_that_mixes_by_the_weights_has_a_spectral_gap(self):
+        for algorithm, has_gap in (("d_psgd", True), ("relaysgd", False)):
+            options = SMALL | {"algorithm": algorithm, "topology": "chain"}
+            log = self.run_train(options, 1, self.folder / f"{algorithm}.h5")
+            self.assertIn("diameter 6", log)
+            self.assertEqual("spectral gap" in log, has_gap, log)
