@@ -31,13 +31,13 @@ class Curve:
 
 
 def curves(runs: list[Run]) -> list[Curve]:
-    """Returns a curve for each method. Raises Error if a run, or its evaluation at a published epoch, is missing."""
+    """Returns a curve for each method that has a run. Raises Error if a run was not evaluated at a published epoch."""
     numbers = published.read_csv(PUBLISHED)
     found = []
     for method, algorithm in METHODS.items():
         run = next((run for run in runs if run.config["algorithm"] == algorithm), None)
         if run is None:
-            raise Error(f"{SWEEP} has no stored run of {algorithm}; `skewbench paper queue --items 9` makes it")
+            continue
         theirs = {int(row["epochs"]): float(row["value"]) for row in numbers if row["algorithm"] == method}
         ours = dict(zip(run.rows["step"] / STEPS_PER_EPOCH, run.accuracy_percent()))
         if missing := [epoch for epoch in theirs if epoch not in ours]:
@@ -48,13 +48,16 @@ def curves(runs: list[Run]) -> list[Curve]:
 
 
 def table(found: list[Curve]) -> layout.Block:
-    """Returns a row for each published value."""
+    """Returns a row for each published value, and a note for each method without a curve."""
     rows = []
     for curve in found:
         for epoch, theirs, ours in zip(curve.epochs, curve.published, curve.ours):
             rows.append([curve.method, str(epoch), f"{theirs:.1f}", f"{ours:.1f}", f"{ours - theirs:+.1f}"])
     header = ["method", "epoch", "published", "ours", "difference"]
-    return layout.Block("RelaySum Fig. 4: CIFAR-10, VGG-11, 16 workers, accuracy in %", header, rows, labels=2)
+    missing = sorted(METHODS.keys() - {curve.method for curve in found})
+    notes = [f"{method} has no stored run yet: skewbench paper queue --items 9" for method in missing]
+    title = "RelaySum Fig. 4: CIFAR-10, VGG-11, 16 workers, accuracy in %"
+    return layout.Block(title, header, rows, labels=2, notes=notes)
 
 
 def draw(found: list[Curve], path: Path) -> None:
@@ -65,7 +68,7 @@ def draw(found: list[Curve], path: Path) -> None:
         figure, (axis,), _ = figure_style.panels(1, "epoch", width=4.2, height=2.8)
         for curve in found:
             look = figure_style.look_of(METHODS[curve.method])
-            band = {"color": look["color"], "linewidth": 6, "alpha": 0.25}
+            band = {"color": look["color"], "linewidth": 6, "alpha": 0.25, "solid_capstyle": "round"}
             axis.plot(curve.epochs, curve.published, **band, label=f"{curve.method}, published")
             axis.plot(curve.epochs, curve.ours, **look, label=f"{curve.method}, ours")
         axis.set(ylabel="test accuracy (%)", xticks=sorted({epoch for curve in found for epoch in curve.epochs}))

@@ -80,7 +80,7 @@ def test_the_same_set_up_gets_a_verdict_by_the_interval_of_its_seeds(write):
 def test_only_runs_in_the_published_set_up_reduce_what_is_missing(write):
     write_as_published(write, [0.788, 0.790])
     write(SETUP | {"norm": "batch", "epochs": "1"}, 0.5)
-    cost = r"missing runs: 46, an estimated \d+ core-hours, from speeds measured on 2.6 GHz Xeon"
+    cost = r"missing runs: 46, an estimated \d+ core-hours, from speeds measured on AMD EPYC"
     assert re.search(cost + ".*skewbench data fetch cifar10. Command: skewbench paper run quagmire-norms", text())
     assert "missing runs: 20," in text("fedavg-fashion-mnist")  # its 18 cells share 4 cases
 

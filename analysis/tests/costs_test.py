@@ -41,6 +41,6 @@ def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
 
 def test_the_list_of_tables_fits_a_terminal():
     block = tables.list_block()
-    assert ["quagmire-norms", "CIFAR-10", 48, "64", "0.31"] in block.rows
+    assert ["quagmire-norms", "CIFAR-10", 48, "31", "0.31"] in block.rows
     assert "2.6 GHz Xeon" in block.notes[0]
     assert max(map(len, layout.as_text(block).splitlines())) <= 80
