@@ -6,6 +6,7 @@
 
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <string_view>
 
@@ -70,6 +71,7 @@ MpiSession::MpiSession(int* argc, char*** argv, double patience) : watchdog_(pat
   try {
     if (!wants_heartbeats(Communicator()) || size == 1) return;
   } catch (const Error&) {
+    std::signal(SIGTERM, SIG_IGN);  // the launcher sends it when the first rank exits, and rank 0 has yet to print the error
     MPI_Finalize();
     if (rank != 0) throw Error("");
     throw;
