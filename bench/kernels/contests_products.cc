@@ -47,7 +47,7 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 Contest& label_host(Contest& contest, const conv2d::HostKernel* own) {
   contest.contestants[0].back_end = own ? "own" : "suite";
   contest.contestants[0].idea = own ? own->name : "onednn";
-  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 32);  // sum_tolerance() suffices up to 32
+  if (own) contest.contestants[0].tolerance_factor = std::max(1.0, own->error / 64);  // sum_tolerance() suffices up to 64
   return contest;
 }
 

@@ -160,8 +160,10 @@ SKEWBENCH_INLINE void transform(Get get, Put put) {
   });
 }
 
+inline constexpr int64_t kLine = kAlignment / sizeof(float);  ///< floats in a cache line
+
 /// Distance between matrices in floats. The extra cache line keeps a patch's points from mapping to the same cache set.
-constexpr int64_t apart(int64_t rows, int64_t columns) { return rows * columns + 16; }
+constexpr int64_t apart(int64_t rows, int64_t columns) { return rows * columns + kLine; }
 
 /// Per-thread buffers, reused across calls. Page faults on a fresh allocation would cost more than a small convolution.
 struct Scratch {

@@ -17,14 +17,13 @@ using namespace winograd;
 
 constexpr int64_t kChannels = 32;                 // of a block, and the columns of every matrix in this file
 constexpr int kRows = lanes::kHasAvx512 ? 8 : 4;  // of a tile in registers; divides kChannels
-constexpr int64_t kLine = 16;                     // floats in a cache line
 
 /// For each block of channels and each point, a matrix [rows][kChannels]. Spare rows fill its last tile.
 template <class Form>
 class Matrices {
  public:
   Matrices(AlignedVector<float>& buffer, int64_t blocks, int64_t rows)
-      : step_(apart((rows + kRows - 1) / kRows * kRows, kChannels)), values_(at_least(buffer, blocks * kPoints<Form> * step_)) {}
+      : step_(apart(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)), values_(at_least(buffer, blocks * kPoints<Form> * step_)) {}
   float* of(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
 
   /// The arguments of transform() that read and write the points of one row, at a register of channels.
