@@ -2,8 +2,6 @@
 
 #include <unistd.h>
 
-#include <ranges>
-
 #include "bench/train/evaluation.h"
 #include "bench/train/python_algorithm.h"
 #include "bench/train/results/saved_model.h"
@@ -150,7 +148,9 @@ template <class T>
 void Trainer<T>::set_clocks_of_returning_workers() {
   const int64_t step = ctx_->step();
   const auto returns = [&](int i) { return step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1); };
-  if (std::ranges::none_of(std::views::iota(0, settings_.workers), returns)) return;
+  bool any_returns = false;
+  for (int i = 0; i < settings_.workers && !any_returns; ++i) any_returns = returns(i);
+  if (!any_returns) return;
   const std::vector<double> now = ctx_->collect([&](int i) { return meter_.clock.now(i); });
   ctx_->for_each_worker([&](int i) {
     if (!returns(i)) return;

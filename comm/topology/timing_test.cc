@@ -103,8 +103,10 @@ TEST(Network, AWrongFileGetsASentence) {
                                                         {"a,b,1ms,0Gbit/s", "at least 1B/s"},
                                                         {"a,b,1ms,1Gbit/s\na,b,2ms,1Gbit/s", "line 3: a,b has a row already"},
                                                         {"a,*,1ms,1Gbit/s", "omit '1ms'"},
-                                                        {"a,*,,1Gbit/s,-2", "must be positive, not -2"}})
-    EXPECT_REJECTED(network_of(kHeader + rows, 3), expected);
+                                                        {"a,*,,1Gbit/s,-2", "must be positive, not -2"}}) {
+    const std::string file = kHeader + rows;
+    EXPECT_REJECTED(network_of(file, 3), expected);
+  }
   EXPECT_REJECTED(network_of("a,b,1ms,1Gbit/s", 2), "the first row must be from,to,latency,bandwidth");
   EXPECT_REJECTED(make_network("gaya", 2), "did you mean 'gaia'");
 }

@@ -132,7 +132,7 @@ TEST(Absence, AFileGivesTheStepsOrNamesItsWrongLine) {
                                      {"worker,from,until\n3,1,2\n", "line 2: the worker must be from 0 to 2, not 3"},
                                      {"worker,from,until\n0,4,4\n", "`from` is 4 and `until` is 4"},
                                      {"worker,from,until\n0,4,8\n0,1,5\n", "line 3: it overlaps"}})
-    EXPECT_NE(refusal([&] { AbsenceFile(text).read(3); }).find(reason), std::string::npos) << text;
+    EXPECT_NE(refusal([&text = text] { AbsenceFile(text).read(3); }).find(reason), std::string::npos) << text;
 }
 
 TEST(Absence, GossipSendsNothingToOrFromAnAbsentWorkerWhichReturnsInThePresent) {
@@ -192,7 +192,7 @@ TEST(Absence, WhatHasNoRuleIsRefused) {
         {on_quadratics("fedavg:fraction=0.5", 4, "/mean-route=ring"), "go through a hub"},
         {on_quadratics("fedavg:fraction=0.5", 4, "/all-reduce=library"), "needs all workers"},
         {on_quadratics("ad_psgd", 8, "", "exponential"), "both directions"}})
-    EXPECT_NE(refusal([&] { parse_case(text); }).find(reason), std::string::npos) << text;
+    EXPECT_NE(refusal([&text = text] { parse_case(text); }).find(reason), std::string::npos) << text;
 }
 
 TEST(Asynchrony, WavesEqualTheEventsOneByOneAtUnevenSpeeds) {
