@@ -99,7 +99,9 @@ class Attempt:
         if code == 0:
             return "exit code 0, but no result file"
         if self.driver_error:
-            return self.driver_error.replace("--if-changed ", "--set if-changed=")
+            # The driver's advice names its own options, which a sweep takes through --set.
+            error = self.driver_error.replace("--if-changed ", "--set if-changed=")
+            return re.sub(r"with --data\b", "with --set data=FOLDER", error)
         how = f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
         return f"{how}: {self.latest_line}".rstrip(": ")
 

@@ -108,7 +108,8 @@ def _explain_outdated(outcomes: list[Outcome]) -> None:
     outdated = sum(outcome.outdated for outcome in outcomes)
     if outdated:
         edits = user_code.edits_text(outcomes)
-        say(f"OUTDATED: {outdated} came from other sources{edits}; `sweep run --again all` replaces them")
+        say(f"OUTDATED: {outdated} came from other sources{edits}")
+        say("To repeat them, move their files away. For a sweep file, `sweep run --again all` does both.")
 
 
 def run_missing(runner: Runner, parts: list[Part]) -> None:

@@ -70,6 +70,12 @@ def test_a_table_runs_the_matching_cases_of_its_variants_too(cli, tmp_path):
     assert "no case of relaysum-figure2" in cli("paper", "run", "relaysum-figure2", "--only", "nothing", code=1).stderr
 
 
+def test_advice_on_missing_data_names_an_option_that_the_command_has(cli, tmp_path):
+    one_case = ["quagmire-norms", "--only", "group/.*/iid/fedavg/seed1", "--ranks", 1]
+    result = cli("paper", "run", *one_case, "--set", f"data={tmp_path}", code=1, SKEWBENCH_WORK=str(tmp_path))
+    assert "with --set data=FOLDER" in " ".join((result.stdout + result.stderr).split())
+
+
 def test_a_table_for_gpus_says_how_to_go_on_without_one(cli):
     advice = cli("paper", "run", "relaysum-table2", code=1, CUDA_VISIBLE_DEVICES="").stderr
     assert "--smoke" in advice and "--set device=host" in advice
