@@ -258,8 +258,7 @@ int main(int argc, char** argv) {
         return 1;
       }
       fmt::print(stderr, "comm_bench: rank {}: {}\n", communicator.rank(), error.what());
-      std::fflush(stderr);
-      MPI_Abort(MPI_COMM_WORLD, 1);  // the other ranks may be waiting for this one
+      exchange::abort_all_ranks();
     }
   } catch (const std::exception& error) {
     if (*error.what()) fmt::print(stderr, "comm_bench: {}\n", error.what());

@@ -106,9 +106,7 @@ int run(int argc, char** argv) {
   } catch (const std::exception& error) {
     session.watchdog().await_turn_to_fail();
     print_error(fmt::format("train: rank {}", communicator.rank()), error.what());
-    std::fflush(stderr);
-    MPI_Abort(MPI_COMM_WORLD, 1);  // the other ranks may be waiting for this one
-    return 1;
+    exchange::abort_all_ranks();
   }
 }
 

@@ -6,9 +6,12 @@
 
 #include <unistd.h>
 
+#include <chrono>
 #include <csignal>
+#include <cstdio>
 #include <cstdlib>
 #include <string_view>
+#include <thread>
 
 #include "comm/exchange/progress_beacon.h"
 
@@ -89,6 +92,13 @@ MpiSession::~MpiSession() {
   MPI_Finalized(&finalized);
   const InMpi call("MPI_Finalize");  // a rank hangs here if its neighbours exited abnormally
   if (!finalized) MPI_Finalize();
+}
+
+void abort_all_ranks() {
+  std::fflush(stderr);
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));  // MPICH's launcher drops the output that it has not read by the abort
+  MPI_Abort(MPI_COMM_WORLD, 1);
+  _exit(1);
 }
 
 bool mpi_reads_device_memory() {

@@ -36,6 +36,9 @@ class MpiSession {
   Watchdog watchdog_;
 };
 
+/// Ends the run with exit code 1, after this rank has printed its error. The other ranks may be waiting for this one.
+[[noreturn]] void abort_all_ranks();
+
 /// Whether MPI has CUDA support, and that support is enabled. Call after MPI_Init.
 bool mpi_reads_device_memory();
 

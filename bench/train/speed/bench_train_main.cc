@@ -144,8 +144,7 @@ int main(int argc, char** argv) {
       return 1;
     } catch (const std::exception& error) {
       fmt::print(stderr, "bench_train: rank {}: {}\n", communicator.rank(), error.what());
-      std::fflush(stderr);
-      MPI_Abort(MPI_COMM_WORLD, 1);  // the other ranks may be waiting for this one
+      exchange::abort_all_ranks();
     }
   } catch (const std::exception& error) {
     if (*error.what()) fmt::print(stderr, "bench_train: {}\n", error.what());
