@@ -65,7 +65,8 @@ run: ## set up, build, train a first sweep, time communication
 	$(SKEWBENCH) bench comm --quick
 
 ## Test
-RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY)))
+RUN_TESTS = $(PYTHON) -m skewbench.jobs.dev.run_tests --cuda $(if $(NVCC),on_cpu,none) $(if $(ONLY),--only $(call quote,$(ONLY))) \
+  $(if $(SANITIZE),--timeout 1800)
 test: ready-to-test ## set up, build, run the tests; ONLY=REGEX chooses some
 	$(RUN_TESTS)
 

@@ -371,7 +371,8 @@ TEST(Algorithms, MomentumTrackingPaysForOneExactMean) {
 TEST(Algorithms, D2CorrectionsAccumulateNoRoundingBias) {
   const Settings settings = parse_case("train:synthetic:6x6x1,3,840,40/mlp/none/ring/n8/iid/d2/seed1/batch=2/momentum=0/weight-decay=0");
   const CaseData data = load_case(settings);
-  Trainer<float> trainer(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
+  const exchange::Communicator alone(MPI_COMM_SELF);
+  Trainer<float> trainer(settings, data.dataset, data.partition, alone);
   for (int step = 0; step < 1000; ++step) trainer.step(0);
   auto& ctx = trainer.context();
   double corrections = 0, models = 0;  // 64 times the squared norms of the means

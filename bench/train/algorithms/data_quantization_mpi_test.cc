@@ -136,7 +136,8 @@ TEST(DataQuantization, ImportanceSamplingIsUnbiased) {
   const auto steps_of = [](const std::string& algorithm, int count) {
     const Settings settings = settings_of(algorithm, "logistic/none", "none", "/lr=1/momentum=0/weight-decay=0");
     const CaseData data = load_case(settings);
-    Trainer<float> trainer(settings, data.dataset, data.partition, exchange::Communicator(MPI_COMM_SELF));
+    const exchange::Communicator alone(MPI_COMM_SELF);
+    Trainer<float> trainer(settings, data.dataset, data.partition, alone);
     std::vector<Vector> steps;
     for (int t = 0; t < count; ++t) {
       const auto point = [](int64_t e) { return e < 108 ? static_cast<float>(e % 7 - 3) / 20 : 0; };
