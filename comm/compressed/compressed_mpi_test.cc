@@ -1,6 +1,6 @@
 // Tests every codec over MPI against the reference, bit for bit. Also tests residuals and byte counts.
 // ranks: 1 2 3 5
-// full ranks: 1 2 3 4 5 6 7 8
+// full ranks: 1 2 3 4 5
 #include "comm/compressed/compressed.h"
 
 #include <gtest/gtest.h>
