@@ -118,10 +118,16 @@ class Restart(RunTest):
         )
         return output
 
+    def request_stop(self, process):
+        if self.launcher.kind == launch.MPICH:  # its mpirun may lose the exit code after it has forwarded a signal
+            launch.request_checkpoint(process)
+        else:
+            process.send_signal(signal.SIGUSR1)
+
     def stop(self, options=ON_REQUEST, **how):
         """Requests a stop after 20 evaluations and returns the run's message."""
         process = self.begin(options, **how)
-        process.send_signal(signal.SIGUSR1)
+        self.request_stop(process)
         return re.search(r"^stopped on request after step \d+.*", self.ended(process, 42), re.MULTILINE)[0]
 
     def checkpoints(self):
@@ -191,7 +197,7 @@ class Restart(RunTest):
         while not (line := process.stdout.readline()).startswith("WARNING"):
             self.assertTrue(line, "it ended without a warning")
         self.assertRegex(line, "no checkpoint was written after step .*: File too large")
-        process.send_signal(signal.SIGUSR1)
+        self.request_stop(process)
         message = re.search(
             "^train: no checkpoint could be written after step .*", self.ended(process, 1), re.MULTILINE
         )[0]

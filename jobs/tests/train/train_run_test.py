@@ -416,7 +416,7 @@ class Unsaved(RunTest):
 
     def test_a_full_disk_at_the_start_or_the_end_gives_one_error(self):
         for blocks, name, left in (
-            (1, "full.running.txt", []),
+            (2, "full.running.txt", []),  # clang's OpenMP needs a file of 1,024 bytes to start
             (24, "full.h5", ["full.running.txt"]),
         ):  # blocks of 512 bytes
             limited = ["sh", "-c", f"trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"", "sh", str(TRAIN)]
