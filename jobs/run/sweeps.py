@@ -109,7 +109,7 @@ def _explain_outdated(outcomes: list[Outcome]) -> None:
     if outdated:
         edits = user_code.edits_text(outcomes)
         say(f"OUTDATED: {outdated} came from other sources{edits}")
-        say("To repeat them, move their files away. For a sweep file, `sweep run --again all` does both.")
+        say("Move their files away and repeat the command. For a sweep file, `sweep run --again all` does both.")
 
 
 def run_missing(runner: Runner, parts: list[Part]) -> None:

@@ -142,7 +142,7 @@ class Restart(RunTest):
             resource.prlimit(rank, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
 
     def test_a_stop_request(self):
-        self.restart("SIGUSR1 to the launcher", f"exit code 42: {self.stop()}")
+        self.restart("SIGUSR1", f"exit code 42: {self.stop()}")
 
     def test_a_kill_before_the_first_checkpoint(self):
         self.kill(self.begin(ON_REQUEST), "job")
