@@ -419,7 +419,8 @@ class Unsaved(RunTest):
             (2, "full.running.txt", []),  # clang's OpenMP needs a file of 1,024 bytes to start
             (24, "full.h5", ["full.running.txt"]),
         ):  # blocks of 512 bytes
-            limited = ["sh", "-c", f"trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"", "sh", str(TRAIN)]
+            train = ["env", "UCX_TLS=self", str(TRAIN)]  # MPICH's shared memory would need larger files
+            limited = ["sh", "-c", f"trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"", "sh", *train]
             folder = Path(tempfile.mkdtemp(dir=self.folder))
             process = self.start(SMALL, 1, folder / "full.h5", limited)
             output, _ = process.communicate(timeout=SECONDS)
