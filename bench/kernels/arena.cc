@@ -69,6 +69,7 @@ std::byte* Arena::allocate(int64_t bytes) {
 }
 
 void Arena::move(void* to, const void* from, int64_t bytes, DeviceCopy on_device) const {
+  if (bytes == 0) return;  // an empty array may have no address
   if (!contestant_.on_device) {
     std::memcpy(to, from, static_cast<std::size_t>(bytes));
     return;
