@@ -15,6 +15,8 @@
 ifeq ($(filter default,$(origin CXX))$(findstring mpi,$(notdir $(CXX))),)
 export OMPI_CXX  ?= $(CXX)
 export MPICH_CXX ?= $(CXX)
+# Before make 4.4, $(shell) does not see exported variables.
+WRAPPER_ENVIRONMENT := OMPI_CXX=$(call quote,$(OMPI_CXX)) MPICH_CXX=$(call quote,$(MPICH_CXX))
 endif
 IS_CLANG := $(findstring clang,$(shell $(CXX) --version 2>/dev/null))
 
@@ -122,7 +124,7 @@ include kernels/cuda.mk
 
 # The checksum covers what `native` and $(MPICXX) stand for, which differs between machines and between modules.
 COMPILE_STAMP := $(CXX) $(MPICXX) $(COMMON) $(COMPUTE) $(REFERENCE) $(THIN) \
-  $(shell { $(CXX) -march=$(MARCH) -dM -E -x c++ /dev/null; $(MPICXX) -show; } 2>/dev/null | cksum)
+  $(shell { $(CXX) -march=$(MARCH) -dM -E -x c++ /dev/null; $(WRAPPER_ENVIRONMENT) $(MPICXX) -show; } 2>/dev/null | cksum)
 $(eval $(call stamp,compile,COMPILE_STAMP))
 $(eval $(call stamp,link,LIBS))
 $(eval $(call stamp,cuda,CUDA_LIBS))

@@ -61,6 +61,12 @@ def test_changed_flags_trigger_a_rebuild(call):
     assert "CXX" in call("make", target, "COMPUTE=-O1")
 
 
+def test_the_second_make_keeps_the_objects_of_a_named_compiler(call):
+    target = "build/obj/kernels/base/processor.o"
+    assert "CXX" in call("make", "CXX=c++", target)
+    assert "CXX" not in call("make", "CXX=c++", "in-parallel", f"TARGETS={target}")
+
+
 def test_a_changed_header_compiles_again_in_a_linked_build_folder(clone, call):
     (clone / "scratch").mkdir()
     (clone / "build").symlink_to("scratch")
