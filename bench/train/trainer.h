@@ -16,6 +16,9 @@ class Trainer {
   /// task in the settings, for --task, tests and runs that share a task. A task that owns its memory() must outlive the trainer too.
   Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
           const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task = nullptr);
+  /// Refuses a temporary communicator, which would be freed before the first step.
+  Trainer(const Settings&, const partitions::Dataset&, const partitions::Partition&, const exchange::Communicator&&,
+          std::shared_ptr<Task<T>> = nullptr) = delete;
 
   /// Advances the step counter and sets the learning rate for `epoch`. Call algorithm().step() next, or step() to do both.
   void begin_step(double epoch);
