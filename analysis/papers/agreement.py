@@ -13,9 +13,10 @@ from skewbench.analysis.papers import verdict
 from skewbench.analysis.papers.comparison import CellResult
 from skewbench.analysis.papers.published import PublishedTable
 
-JUDGED = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED)
+AT_FULL_SCALE = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED, verdict.NO_VERDICT)
 FAR = 5  # points of accuracy, from which the figure names a cell
-LINE = 0.035  # the height of such a name, as a part of the axis
+LINE = 0.04  # the height of such a name, as a part of the axis
+SLOPE = 0.2  # of the line from a marker down to its name, so that it misses other markers of the same height
 
 
 @dataclass
@@ -35,11 +36,11 @@ class Point:
 
 
 def points_of(table: PublishedTable, results: list[CellResult]) -> list[Point]:
-    """Returns a point for each accuracy with a verdict. Of two learning rates it takes the first, the paper's."""
+    """Returns a point for each accuracy run at full scale. Of two learning rates it takes the first, the paper's."""
     points = {}
     for result in results:
         cell, judgement = result.cell, result.judgement
-        if judgement.verdict not in JUDGED or not cell.is_accuracy or table.against:
+        if judgement.verdict not in AT_FULL_SCALE or not cell.is_accuracy or table.against:
             continue
         if cell.published["value"] == "diverged" or cell in points:
             continue
@@ -73,16 +74,28 @@ def draw(points: list[Point], path: Path) -> None:
         for (paper, own), look in zip(by_paper.items(), figure_style.distinct_looks(len(by_paper))):
             published, ours = [point.published for point in own], [point.ours for point in own]
             axis.scatter(published, ours, s=26, color=look["color"], marker=look["marker"], alpha=0.75, label=paper)
-        span, height = ends[1] - ends[0], -math.inf
         leader = {"arrowstyle": "-", "color": figure_style.QUIET, "linewidth": 0.6, "relpos": (0, 0.5)}
-        for point in sorted(points, key=lambda point: point.ours):
-            if point.distance >= FAR:
-                height = max(point.ours, height + LINE * span)  # above the label before it
-                marker, place = (point.published, point.ours), (point.published + 0.1 * span, height)
-                axis.annotate(_label(point), marker, place, va="center", fontsize=8, arrowprops=leader)
+        for point, place in _places_of_labels(points, *ends):
+            marker = (point.published, point.ours)
+            axis.annotate(_label(point), marker, place, va="center", fontsize=8, arrowprops=leader)
         axis.set(xlim=ends, ylim=ends, ylabel="ours (%), mean of the seeds", title=summary(points))
         axis.legend(loc="upper left", frameon=True, handlelength=1)
         figure_style.save(figure, path)
+
+
+def _places_of_labels(points: list[Point], low: float, high: float) -> list[tuple[Point, tuple[float, float]]]:
+    """Places the names of far points in a column to the right of the axes, where they cover no marker."""
+
+    def wanted_height(point: Point) -> float:
+        return point.ours - SLOPE * (high - point.published)
+
+    line = LINE * (high - low)
+    far = [point for point in points if point.distance >= FAR]
+    places, height = [], math.inf
+    for point in sorted(far, key=wanted_height, reverse=True):
+        height = min(wanted_height(point), height - line)
+        places.append((point, (high + line, height)))
+    return places
 
 
 def _label(point: Point) -> str:

@@ -193,7 +193,8 @@ def _on_whole_test_set(cell: PublishedCell, outcome: Outcome) -> bool:
 def _has_failed(cell: PublishedCell, outcome: Outcome) -> bool:
     """Returns whether a run diverged, or ended within a point of chance level."""
     if cell.is_accuracy:  # a diverged run scores at chance level
-        return _value(cell, outcome) <= metrics.chance_level(outcome.run, cell.metric) + 1
+        at_the_end = metrics.value_of(outcome.run, cell.metric, cell.last)
+        return at_the_end <= metrics.chance_level(outcome.run, cell.metric) + 1
     return outcome.run.diverged
 
 

@@ -140,7 +140,7 @@ class Scoreboard:
                 self.scores += scores_of(table, self.results[table.name])
 
     def accuracies(self) -> list[agreement.Point]:
-        """Returns every published accuracy that has a verdict, also where several read the same runs."""
+        """Returns every published accuracy that ran at full scale, also where several read the same runs."""
         points = []
         for table in self.tables:
             points += agreement.points_of(table, self.results.get(table.name, []))
@@ -183,7 +183,7 @@ class Scoreboard:
                 f"{len(shifted)} of the undecided differ significantly from the paper, but perhaps within the margin"
             )
         if self.accuracies():
-            block.notes.append(f"with the cells that share runs: {agreement.summary(self.accuracies())}")
+            block.notes.append(f"all cells run at full scale: {agreement.summary(self.accuracies())}")
         return block
 
     def by_table(self) -> Block:

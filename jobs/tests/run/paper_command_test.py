@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from skewbench import Error
-from skewbench.analysis.papers import comparison
+from skewbench.analysis.papers import comparison, published
 from skewbench.analysis.papers.scoreboard import Scoreboard
 from skewbench.analysis.runs import sweep_cases
 from skewbench.analysis.tests.fixture import write_file
@@ -27,6 +27,15 @@ def test_show_prints_the_published_number_beside_ours():
         "show", "dpa-fashion-mnist", "--format=markdown"
     )
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "DSGD/0.1")
+
+
+def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
+    table = published.load_table("fedavg-fashion-mnist")
+    runs = comparison.stored_for(table, comparison.stored_runs())
+    results = comparison.compare(table, list(runs.values()))
+    (early,) = [one.judgement for one in results if (one.cell.row, one.cell.column) == ("round 1", "2 classes")]
+    assert min(early.values.values()) < 11
+    assert early.failed == 0
 
 
 def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypatch):
@@ -50,6 +59,7 @@ def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
     dsgd = points["DSGD, alpha 0.1"]
     assert (dsgd.published, round(dsgd.ours, 1), dsgd.runs) == (85.974, 86.4, 5)
     assert "DPA-1G, alpha 0.1" not in points and "all-reduce, alpha 0.1" not in points, "not run, and not published"
+    assert points["round 10, split iid"].published == 89.1, "run at full scale, though without a verdict"
     paper("scoreboard", "--brief", "--figure", str(tmp_path / "figure.svg"))
     assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
     with pytest.raises(Error, match="--figure must end in"):
