@@ -23,7 +23,7 @@ SLOPE = 0.2  # of the line from a marker down to its name, so that it misses oth
 class Point:
     """A published accuracy and the mean of our seeds, in %."""
 
-    paper: str
+    paper: str  # as in the legend, where cells without a verdict have a marker of their own
     name: str
     published: float
     ours: float
@@ -45,9 +45,15 @@ def points_of(table: PublishedTable, results: list[CellResult]) -> list[Point]:
         if cell.published["value"] == "diverged" or cell in points:
             continue
         values = list(judgement.values.values())
+        mean = statistics.fmean(values)
+        if math.isnan(mean):  # a run has ended before the cell's epoch
+            continue
+        paper = table.paper
+        if cell.no_verdict:
+            paper += " (no verdict)"
         name = f"{cell.row}, {table.axis} {cell.column}"
         published = float(cell.published["value"])
-        points[cell] = Point(table.paper, name, published, statistics.fmean(values), judgement.failed, len(values))
+        points[cell] = Point(paper, name, published, mean, judgement.failed, len(values))
     return list(points.values())
 
 

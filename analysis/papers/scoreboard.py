@@ -183,7 +183,8 @@ class Scoreboard:
                 f"{len(shifted)} of the undecided differ significantly from the paper, but perhaps within the margin"
             )
         if self.accuracies():
-            block.notes.append(f"all cells run at full scale: {agreement.summary(self.accuracies())}")
+            summary = agreement.summary(self.accuracies())
+            block.notes.append(f"with the cells that share runs or get no verdict: {summary}")
         return block
 
     def by_table(self) -> Block:

@@ -161,7 +161,7 @@ def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: l
     """Says where the runs of these cells come from, which are missing, and why some get no verdict."""
     outcomes = [outcome for result in results for outcome in result.runs.values()]
     notes = stored.notes(outcomes)
-    if any(cell.is_accuracy for cell in cells):
+    if any(cell.is_accuracy and cell.metric != "average" for cell in cells):
         notes += sampling_notes(outcome.run.worker_counts for outcome in outcomes)
     outdated = {outcome.name for outcome in outcomes if outcome.outdated}
     if outdated:

@@ -10,7 +10,7 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.analysis.figures import figures
-from skewbench.analysis.papers import comparison, metrics, published, tables
+from skewbench.analysis.papers import agreement, comparison, metrics, published, tables
 from skewbench.analysis.report import table
 from skewbench.analysis.report.evaluations import rows_of
 from skewbench.analysis.report.result_table import Grid
@@ -225,6 +225,9 @@ def test_one_run_fills_the_cells_of_the_rounds_that_it_reached(make_run):
     stored.add(file.name, run)
     rows = {cell: texts["ours"] for (_, cell), texts in table_rows(file.name).items()}
     assert [rows[f"round {number}/iid"] for number in (1, 2, 3)] == ["70.0 n=1", "80.0 n=1", "nan"]
+    fedavg = published.load_table(file.name)
+    points = agreement.points_of(fedavg, comparison.compare(fedavg, comparison.runs_of(fedavg).outcomes))
+    assert points and np.isfinite([point.ours for point in points]).all()
 
 
 def test_a_copy_of_the_shipped_runs_is_not_counted_again(tmp_path, monkeypatch):

@@ -59,7 +59,7 @@ def test_the_scoreboard_sets_published_accuracies_against_ours(tmp_path):
     dsgd = points["DSGD, alpha 0.1"]
     assert (dsgd.published, round(dsgd.ours, 1), dsgd.runs) == (85.974, 86.4, 5)
     assert "DPA-1G, alpha 0.1" not in points and "all-reduce, alpha 0.1" not in points, "not run, and not published"
-    assert points["round 10, split iid"].published == 89.1, "run at full scale, though without a verdict"
+    assert points["round 10, split iid"].paper == "FLBenchmark, 2026 (no verdict)"
     paper("scoreboard", "--brief", "--figure", str(tmp_path / "figure.svg"))
     assert "QG-DSGDm, alpha 0.01: 7 of 40 runs fail" in (tmp_path / "figure.svg").read_text()
     with pytest.raises(Error, match="--figure must end in"):
