@@ -16,7 +16,7 @@ from skewbench.analysis.papers.published import PublishedTable
 AT_FULL_SCALE = (verdict.AGREES, verdict.OFF, verdict.UNDECIDED, verdict.NO_VERDICT)
 FAR = 5  # points of accuracy, from which the figure names a cell
 LINE = 0.04  # the height of such a name, as a part of the axis
-SLOPE = 0.2  # of the line from a marker down to its name, so that it misses other markers of the same height
+SLOPE = 0.35  # of the line from a marker down to its name, so that it misses other markers of the same height
 
 
 @dataclass
