@@ -10,7 +10,7 @@
 
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 
 namespace skewbench::bench_comm {
 namespace {

@@ -9,7 +9,7 @@
 #include <map>
 #include <sstream>
 
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::harness {

@@ -10,12 +10,12 @@
 #include <cstdlib>
 #include <optional>
 
-#include "bench/train/case_runner.h"
+#include "bench/train/run/case_runner.h"
 #include "bench/train/results/trace.h"
 #include "bench/train/settings/case_string.h"
 #include "bench/train/settings/command_line.h"
 #include "bench/train/tasks/python_process.h"
-#include "bench/train/timing_run.h"
+#include "bench/train/run/timing_run.h"
 
 namespace skewbench::train {
 namespace {

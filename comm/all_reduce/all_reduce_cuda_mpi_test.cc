@@ -4,8 +4,8 @@
 
 #include <cmath>
 
-#include "comm/exchange/cuda_mpi_test_main.h"
-#include "comm/scheme_test_vectors.h"
+#include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 

@@ -6,8 +6,8 @@
 #include <gtest/gtest.h>
 
 #include "comm/exchange/all_gather.h"
-#include "comm/exchange/mpi_test_main.h"
-#include "comm/scheme_test_vectors.h"
+#include "comm/exchange/testing/mpi_test_main.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::all_reduce {

@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include "comm/exchange/test_world.h"
-#include "comm/scheme_test_vectors.h"
+#include "comm/exchange/testing/test_world.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 
 namespace skewbench::compressed {
 namespace {

@@ -2,8 +2,8 @@
 // ranks: 1 2 3
 #include "comm/exchange/exchange.h"
 
-#include "comm/exchange/cuda_mpi_test_main.h"
-#include "comm/exchange/exchange_cases.h"
+#include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/exchange_cases.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 

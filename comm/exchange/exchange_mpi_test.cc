@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "comm/exchange/all_gather.h"
-#include "comm/exchange/exchange_cases.h"
+#include "comm/exchange/testing/exchange_cases.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::exchange {

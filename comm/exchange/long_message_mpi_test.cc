@@ -3,7 +3,7 @@
 // full ranks: 2
 #include <gtest/gtest.h>
 
-#include "comm/exchange/test_world.h"
+#include "comm/exchange/testing/test_world.h"
 
 namespace skewbench::exchange {
 namespace {

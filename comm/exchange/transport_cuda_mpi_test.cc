@@ -1,8 +1,8 @@
 // Tests that every device transport delivers its messages in stream order, and lets other work overlap with them.
 // ranks: 1 2 3
-#include "comm/exchange/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/cuda_mpi_test_main.h"
 #include "comm/exchange/rank_plan.h"
-#include "comm/exchange/transport_cases.h"
+#include "comm/exchange/testing/transport_cases.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 

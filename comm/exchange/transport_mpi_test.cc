@@ -2,8 +2,8 @@
 // ranks: 1 2 3 5
 #include "comm/exchange/transport.h"
 
-#include "comm/exchange/mpi_test_main.h"
-#include "comm/exchange/transport_cases.h"
+#include "comm/exchange/testing/mpi_test_main.h"
+#include "comm/exchange/testing/transport_cases.h"
 
 namespace skewbench::exchange {
 namespace {

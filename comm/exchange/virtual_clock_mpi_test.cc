@@ -7,7 +7,7 @@
 #include <algorithm>
 
 #include "comm/exchange/all_gather.h"
-#include "comm/exchange/test_world.h"
+#include "comm/exchange/testing/test_world.h"
 
 namespace skewbench::exchange {
 namespace {

@@ -1,9 +1,9 @@
 // Gossip with vectors on a device against all workers in one process, bit for bit, lanes and changing graphs included.
 // ranks: 1 2 3
-#include "comm/exchange/cuda_mpi_test_main.h"
-#include "comm/exchange/test_world.h"
+#include "comm/exchange/testing/cuda_mpi_test_main.h"
+#include "comm/exchange/testing/test_world.h"
 #include "comm/gossip/gossip.h"
-#include "comm/scheme_test_vectors.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 

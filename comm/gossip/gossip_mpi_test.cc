@@ -9,8 +9,8 @@
 #include <limits>
 #include <utility>
 
-#include "comm/exchange/test_world.h"
-#include "comm/scheme_test_vectors.h"
+#include "comm/exchange/testing/test_world.h"
+#include "comm/exchange/testing/scheme_vectors.h"
 #include "kernels/base/compare.h"
 
 namespace skewbench::gossip {

@@ -19,7 +19,7 @@ INCLUDES = {
     "comm/topology": ["kernels/base", "kernels/testing"],
     "comm/exchange": ["comm/topology", "kernels/testing", "mpi.h"],
     "comm/codec": ["kernels/quantize"],
-    "comm/*": ["comm/exchange", "comm/codec", "kernels/mix", "comm/scheme_test_vectors.h"],
+    "comm/*": ["comm/exchange", "comm/codec", "kernels/mix"],
     "partitions": ["kernels/base", "kernels/testing"],
     "bench": ["kernels", "comm", "partitions", "mpi.h"],
 }

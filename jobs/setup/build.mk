@@ -169,13 +169,12 @@ $(BUILD)/units/%.o: $(BUILD)/stamps/% $(BUILD)/stamps/compile
 	$(call compile,$(UNIT_$*)) $(if $(IS_CLANG),,-Wno-subobject-linkage) $(precompiled) -MMD -MP -c $(@:.o=.cc) -o $@
 
 # The checksums of the driver's sources, which identify the program behind a result (bench/train/results/build_hash.h).
-NOT_OF_DRIVER := kernels/cuda_on_cpu/% bench/train/speed/% %_main.cc %_cases.h %/variations.h %/short_run.h %/version.h %/precompiled.h \
-  bench/train/algorithms/formula% $(foreach path,$(FILES),$(if $(findstring test,$(path)),$(path)))
-DRIVER_SOURCES := bench/train/train_main.cc $(filter %.cc %.cu %.h, \
-  $(filter kernels/% comm/% partitions/% bench/train/% bench/harness/environment.%,$(filter-out $(NOT_OF_DRIVER),$(FILES))))
+TEST_CODE      := %_test.cc %_cases.h $(foreach path,$(FILES),$(if $(findstring /testing/,$(path)),$(path)))
+PRODUCT_CODE   := $(filter-out $(TEST_CODE) %_main.cc kernels/cuda_on_cpu/%,$(filter %.cc %.cu %.h,$(FILES)))
+DRIVER_SOURCES := bench/train/train_main.cc $(call of_libraries,$(USES_train),$(filter-out %/version.h,$(PRODUCT_CODE)))
 # Of the Python package, only what serves a PyTorch task counts.
-NOT_OF_TASKS   := %/__init__.py %/__main__.py %/paths.py %/runs.py %_fixture.py
-DRIVER_SOURCES += $(filter-out $(NOT_OF_DRIVER) $(NOT_OF_TASKS),$(filter bench/python/skewbench/%.py,$(FILES)))
+NOT_OF_TASKS   := %/__init__.py %/__main__.py %/paths.py %/runs.py
+DRIVER_SOURCES += $(filter-out $(NOT_OF_TASKS),$(filter bench/python/skewbench/%.py,$(FILES)))
 $(BUILD)/obj/driver_sources.o: $(DRIVER_SOURCES)
 	mkdir -p $(@D)
 	{ echo 'extern const char driver_sources[]; const char driver_sources[] ='; sha256sum $^ | sed 's/.*/"&\\n"/'; echo ';'; } | \

@@ -1,6 +1,6 @@
 // Compares every CUDA version of QSGD, TernGrad, scaled sign and image levels with the reference bit for bit: counts near quad, group,
 // block and chunk sizes, adversarial vectors, and more chunks than a block has lanes.
-#include "kernels/quantize/test_values.h"
+#include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
 namespace {

@@ -1,7 +1,7 @@
 // Tests QSGD: hand-computed messages, the error bound, the paper's unbiasedness and variance, adversarial vectors, and host against
 // reference.
 #include "kernels/quantize/bits_host.h"
-#include "kernels/quantize/test_values.h"
+#include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
 namespace {

@@ -1,6 +1,6 @@
 // Tests scaled sign: hand-computed messages, the contraction formula, sent + residual = input, adversarial vectors, and host against
 // reference.
-#include "kernels/quantize/test_values.h"
+#include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
 namespace {

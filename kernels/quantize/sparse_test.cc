@@ -1,6 +1,6 @@
 // Tests top-k, random-k and significance selection, exact gather and scatter, validation of received indices, and host against reference.
 
-#include "kernels/quantize/test_values.h"
+#include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
 namespace {

@@ -1,5 +1,5 @@
 // Tests TernGrad: hand-computed messages and scales, unbiasedness, clipping, adversarial vectors, and host against reference.
-#include "kernels/quantize/test_values.h"
+#include "kernels/quantize/quantize_cases.h"
 
 namespace skewbench::quantize {
 namespace {

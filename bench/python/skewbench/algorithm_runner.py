@@ -1,6 +1,6 @@
 """Runs a user's algorithm for the workers of one rank: one generator for each worker and step.
 
-Each public method of AlgorithmRunner is a request of bench/train/python_algorithm.cc, and takes its words.
+Each public method of AlgorithmRunner is a request of bench/train/algorithms/python_algorithm.cc, and takes its words.
 """
 
 from __future__ import annotations

@@ -281,7 +281,7 @@ class Scorer:
         self._metrics.add(output, seen.target, seen.count)
 
     def finish(self) -> tuple[float, ...]:
-        """Ends an evaluation. Returns the fields of Evaluation in bench/train/tasks/task.h, in their order."""
+        """Ends an evaluation. Returns the fields of Evaluation in bench/train/step/task.h, in their order."""
         loss_sum, loss_weight = self._loss.total()
         top1, top5, targets = sum(self._class_hits.values()), self._top5, self._targets
         values = self._metrics.compute()

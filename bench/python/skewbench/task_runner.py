@@ -1,4 +1,4 @@
-"""TaskRunner turns a TorchTask into the Task of bench/train/tasks/task.h."""
+"""TaskRunner turns a TorchTask into the Task of bench/train/step/task.h."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/step_halves.h"
+#include "bench/train/step/step_halves.h"
 #include "kernels/base/names.h"
 #include "kernels/base/parameters.h"
 

@@ -6,11 +6,11 @@
 #include <cmath>
 #include <memory>
 
-#include "bench/train/algorithms/formula_problem.h"
-#include "bench/train/algorithms/formulas.h"
-#include "bench/train/algorithms/variations.h"
-#include "bench/train/short_run.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "bench/train/testing/formula_problem.h"
+#include "bench/train/testing/formulas.h"
+#include "bench/train/testing/variations.h"
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train {

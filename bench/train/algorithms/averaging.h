@@ -4,7 +4,7 @@
 #include <optional>
 #include <vector>
 
-#include "bench/train/context.h"
+#include "bench/train/step/context.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/compressed/compressed.h"
 #include "comm/relaysum/relaysum.h"

@@ -4,8 +4,8 @@
 
 #include <cmath>
 
-#include "bench/train/short_run.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/random.h"
 
 namespace skewbench::train {

@@ -4,7 +4,7 @@
 // the other workers' payload is the uplink.
 #pragma once
 
-#include "bench/train/context.h"
+#include "bench/train/step/context.h"
 #include "comm/compressed/compressed.h"
 
 namespace skewbench::train {

@@ -17,7 +17,7 @@
 #include <span>
 #include <vector>
 
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
 #include "partitions/dataset.h"

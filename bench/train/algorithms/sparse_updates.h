@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "bench/train/context.h"
+#include "bench/train/step/context.h"
 #include "kernels/device/queue.h"
 #include "kernels/quantize/sparse.h"
 

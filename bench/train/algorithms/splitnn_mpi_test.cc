@@ -2,8 +2,8 @@
 // ranks: 1 2 3
 #include <gtest/gtest.h>
 
-#include "bench/train/short_run.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 
 namespace skewbench::train {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "bench/train/algorithms/algorithm.h"
-#include "bench/train/python_algorithm.h"
+#include "bench/train/algorithms/python_algorithm.h"
 #include "bench/train/settings/python_file.h"
 #include "comm/relaysum/relaysum.h"
 

@@ -4,8 +4,8 @@
 
 #include <fstream>
 
-#include "bench/train/algorithms/formula_problem.h"
-#include "bench/train/algorithms/formulas.h"
+#include "bench/train/testing/formula_problem.h"
+#include "bench/train/testing/formulas.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train {

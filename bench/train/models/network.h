@@ -16,7 +16,7 @@
 
 #include "bench/train/models/architecture.h"
 #include "bench/train/models/layers.h"
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/device/routines.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 

@@ -5,7 +5,7 @@
 
 #include <limits>
 
-#include "bench/train/models/network_cases.h"
+#include "bench/train/testing/network_cases.h"
 #include "kernels/base/compare.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"

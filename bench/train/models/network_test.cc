@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/models/network_cases.h"
+#include "bench/train/testing/network_cases.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/error.h"

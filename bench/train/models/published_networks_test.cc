@@ -2,7 +2,7 @@
 #include <cstdlib>
 
 #include "bench/train/models/network.h"
-#include "bench/train/models/network_cases.h"
+#include "bench/train/testing/network_cases.h"
 
 namespace skewbench::train {
 namespace {

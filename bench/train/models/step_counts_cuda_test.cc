@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "bench/train/models/network.h"
-#include "bench/train/models/network_cases.h"
+#include "bench/train/testing/network_cases.h"
 #include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/sgd/device_layout.h"
 #include "kernels/testing/device_arrays.h"

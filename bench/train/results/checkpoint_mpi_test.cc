@@ -10,10 +10,10 @@
 #include <filesystem>
 #include <fstream>
 
-#include "bench/train/algorithms/variations.h"
+#include "bench/train/testing/variations.h"
 #include "bench/train/settings/case_string.h"
-#include "bench/train/short_run.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/base/compare.h"
 #include "kernels/testing/test_arrays.h"
 

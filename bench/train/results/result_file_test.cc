@@ -9,7 +9,7 @@
 #include <numeric>
 #include <thread>
 
-#include "bench/train/results/result_cases.h"
+#include "bench/train/testing/result_cases.h"
 #include "kernels/base/partial_file.h"
 #include "kernels/base/random.h"
 

@@ -8,7 +8,7 @@
 
 #include <chrono>
 
-#include "bench/train/results/result_cases.h"
+#include "bench/train/testing/result_cases.h"
 #include "kernels/base/liveness.h"
 #include "kernels/base/partial_file.h"
 

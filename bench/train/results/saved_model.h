@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "bench/train/evaluation.h"
+#include "bench/train/run/evaluation.h"
 #include "bench/train/results/result_file.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"

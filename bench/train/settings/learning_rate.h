@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/sample_count.h"
+#include "bench/train/step/sample_count.h"
 
 namespace skewbench::train {
 

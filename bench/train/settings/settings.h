@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "bench/train/context.h"
+#include "bench/train/step/context.h"
 #include "bench/train/models/architecture.h"
 #include "bench/train/settings/learning_rate.h"
 #include "bench/train/settings/options.h"

@@ -17,7 +17,7 @@
 #include <string>
 
 #include "bench/harness/environment.h"
-#include "bench/train/case_runner.h"
+#include "bench/train/run/case_runner.h"
 #include "bench/train/models/models.h"
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/speed.h"

@@ -10,7 +10,7 @@
 #include "bench/train/speed/device_peaks.h"
 #include "bench/train/speed/speed.h"
 #include "bench/train/speed/verdict.h"
-#include "bench/train/trainer.h"
+#include "bench/train/run/trainer.h"
 
 namespace skewbench::train {
 namespace {

@@ -6,10 +6,10 @@
 #include <fstream>
 #include <string>
 
-#include "bench/train/evaluation.h"
+#include "bench/train/run/evaluation.h"
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/trainer.h"
+#include "bench/train/run/trainer.h"
 
 namespace skewbench::train {
 namespace {

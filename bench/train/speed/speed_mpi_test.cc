@@ -7,7 +7,7 @@
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
 #include "bench/train/speed/speed.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 
 namespace skewbench::train {
 namespace {

@@ -12,7 +12,7 @@
 #include "bench/train/speed/clock.h"
 #include "bench/train/speed/verdict.h"
 #include "bench/train/tasks/make_task.h"
-#include "bench/train/trainer.h"
+#include "bench/train/run/trainer.h"
 
 namespace skewbench::train {
 namespace {

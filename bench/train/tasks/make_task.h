@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/base/names.h"
 #include "partitions/dataset.h"
 #include "partitions/partition.h"

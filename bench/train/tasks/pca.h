@@ -8,7 +8,7 @@
 
 #include <vector>
 
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/base/parameters.h"
 #include "partitions/dataset.h"
 

@@ -7,8 +7,8 @@
 #include <cmath>
 #include <numeric>
 
-#include "bench/train/short_run.h"
-#include "comm/exchange/mpi_test_main.h"
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train {

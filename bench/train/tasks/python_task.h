@@ -5,7 +5,7 @@
 #include <sstream>
 
 #include "bench/train/tasks/python_process.h"
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/device/arena.h"
 #include "partitions/dataset.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bench/train/tasks/task.h"
+#include "bench/train/step/task.h"
 #include "kernels/base/parameters.h"
 #include "partitions/dataset.h"
 

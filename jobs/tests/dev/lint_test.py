@@ -77,7 +77,7 @@ def test_allowed_includes(path, header):
         ("comm/codec/codec.cc", "comm/exchange/exchange.h"),
         ("comm/gossip/gossip.cc", "comm/relaysum/relaysum.h"),
         ("comm/gossip/gossip.cc", "partitions/split.h"),
-        ("comm/gossip/gossip_test.cc", "bench/train/context.h"),
+        ("comm/gossip/gossip_test.cc", "bench/train/step/context.h"),
         ("partitions/split.cc", "comm/topology/topology.h"),
         ("partitions/split.cc", "mpi.h"),
     ],

@@ -1,0 +1,301 @@
+// Python advances the generators of this rank's workers to their next `yield`, and asks for gradients on the way. The ranks then check that
+// all workers yield alike, and carry the messages as they do for any other algorithm. This repeats until the generators end.
+#include "bench/train/algorithms/python_algorithm.h"
+
+#include <fmt/ranges.h>
+
+#include <limits>
+#include <map>
+
+#include "bench/train/step/agreed_error.h"
+#include "bench/train/settings/settings.h"
+#include "bench/train/tasks/python_process.h"
+#include "comm/all_reduce/all_reduce.h"
+
+namespace skewbench::train {
+namespace {
+
+void one_lane_with_weights(const topology::Topology& topology) {
+  one_lane(topology);
+  REQUIRE(topology.has_weights(), "it receives mixing weights, but {} has none", topology.name);
+}
+
+/// What a worker yields.
+struct Yield {
+  enum Kind : int64_t { end_of_step, to_neighbours, mean };  // as in skewbench/algorithm_runner.py
+  int64_t kind = end_of_step;
+  int64_t bytes = 0;
+  int64_t shapes = 0;  ///< a checksum of its tensors' types and shapes
+  bool operator==(const Yield&) const = default;
+};
+
+/// The part of a worker's step that needs the task and the optimiser. A step has one batch, which its first gradient draws.
+template <class T>
+class LocalWork {
+ public:
+  explicit LocalWork(Context<T>& ctx)
+      : argument(ctx.memory(), ctx.layout().size()), result(ctx.memory(), ctx.layout().size()), ctx_(ctx), local_(ctx) {}
+
+  Buffer<T> argument;  ///< Python writes a point or a gradient here
+  Buffer<T> result;
+
+  void end_step() {
+    ctx_.for_each_worker([&](int i) { zero_gaps(ctx_.x(i)); });
+    batches_.clear();
+  }
+
+  /// result <- the gradient at `argument`, with weight decay.
+  void gradient(int i) {
+    zero_gaps(argument.data());
+    ctx_.copy_unexchanged(ctx_.x(i), argument.data());
+    differentiate(i, argument.data());
+    ctx_.combine_parameters({{1, ctx_.gradient()}, {1, argument.data(), Context<T>::Times::decay}}, result.data());
+  }
+
+  /// result <- one optimiser step from x_i, along its gradient or along `argument`.
+  void local_step(int i, bool has_argument) {
+    zero_gaps(ctx_.x(i));
+    if (has_argument) return local_.update_from(i, ctx_.x(i), argument.data(), result.data());
+    differentiate(i, ctx_.x(i));
+    local_.update(i, ctx_.gradient(), result.data());
+  }
+
+ private:
+  /// Undoes what the user's code has written between the tensors, such as noise.
+  void zero_gaps(T* vector) const {
+    int64_t end = 0;
+    for (const Tensor& tensor : ctx_.layout().tensors()) {
+      std::fill(vector + end, vector + tensor.offset, T(0));
+      end = tensor.offset + tensor.length;
+    }
+    std::fill(vector + end, vector + ctx_.layout().size(), T(0));
+  }
+
+  /// Writes ctx.gradient(). Only the first gradient of a step counts for the training loss and the running statistics.
+  void differentiate(int i, const T* point) {
+    if (batches_.contains(i)) {
+      ctx_.loss_and_gradient(i, point, *batches_[i], ctx_.gradient());
+      return;
+    }
+    batches_[i] = &ctx_.draw(i);
+    ctx_.train_on(*batches_[i], i, point, ctx_.gradient());
+    if (ctx_.exchanged() == ctx_.layout().size()) return;
+    ctx_.descend(ctx_.x(i), ctx_.gradient(), result.data());
+    ctx_.copy_unexchanged(result.data(), ctx_.x(i));
+  }
+
+  Context<T>& ctx_;
+  LocalStep<T> local_;
+  std::map<int, const Batch*> batches_;  // of this step, by worker
+};
+
+template <class T>
+class PythonAlgorithm : public Algorithm {
+ public:
+  PythonAlgorithm(Context<T>& ctx, const Settings& settings)
+      : ctx_(ctx), settings_(settings), file_(settings.algorithm_file->file),
+        python_(file_, {"algorithm", file_, settings.algorithm_file->arguments}, settings.threads) {
+    std::istringstream reply =
+        call(fmt::format("load {} {} {} {} {} {} {} {}", ctx.hyper().seed, settings.threads, ctx.workers(), 8 * sizeof(T), ctx.exchanged(),
+                         ctx.layout().size(), address(work_.argument.data()), address(work_.result.data())));
+    reply >> python_.python_version >> python_.pytorch_version;
+    const std::vector<std::string> logs(std::istream_iterator<std::string>(reply), {});
+    const int logged = ctx.state().declare_worker("logged", ScalarType::f64, std::max<int64_t>(1, std::ssize(logs)));
+    for (std::size_t k = 0; k < logs.size(); ++k)
+      ctx.record("logged_" + logs[k], logs[k] + ", as the algorithm logged it last",
+                 [&ctx, logged, k](int i) { return ctx.state().template worker<double>(logged, i)[k]; });
+    for (const Tensor& tensor : ctx.layout().tensors())
+      if (tensor.kind != TensorKind::running_statistic)
+        call(fmt::format("tensor {} {} {} {}", tensor.name, tensor.offset, tensor.rows, tensor.columns));
+    ctx.for_each_worker([&](int i) {
+      const std::span<double> values = ctx.state().template worker<double>(logged, i);
+      std::ranges::fill(values, std::numeric_limits<double>::quiet_NaN());
+      call(fmt::format("worker {} {} {} {}", i, ctx.feed().shard_size(i), address(ctx.x(i)), address(values.data())));
+    });
+    ctx.state().declare_growing({"python_state", [this](int i) { return save(i); }, [this](int i, auto words) { restore(i, words); }});
+    ctx.meter().seconds.mix = 0;  // starting Python is no part of a step
+  }
+
+  void step() override {
+    Yield yield = advance(fmt::format("step {} {}", ctx_.step(), ctx_.lr()));
+    while (yield.kind != Yield::end_of_step) yield = advance(yield.kind == Yield::mean ? average(yield.bytes) : send(yield.bytes));
+    work_.end_step();
+  }
+
+  std::string closing_warning() override {
+    const std::string optimizer = warn_of_unused_optimizer(), state = warn_of_unchanged_state();
+    return optimizer.empty() || state.empty() ? optimizer + state : optimizer + "; " + state;
+  }
+
+  PythonProcess* python() override { return &python_; }
+
+ private:
+  /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum. Worker 0's rank reports it.
+  std::string warn_of_unchanged_state() {
+    std::string state;
+    on_all_ranks([&] {
+      if (ctx_.exchange().placement().hosts(0)) std::getline(call("unchanged 0") >> std::ws, state);
+    });
+    if (state.empty()) return "";
+    return fmt::format("worker 0 never changed {}; `s = ...` does not change a state s, but `s.copy_(...)` does", state);
+  }
+
+  /// Collective.
+  std::string warn_of_unused_optimizer() {
+    const std::vector<int64_t> uses = ctx_.collect([&](int i) { return has_used_optimizer(i); });
+    const Hyperparameters& hyper = ctx_.hyper();
+    if (std::ranges::max(uses) > 0 || (hyper.momentum == 0 && !hyper.is_adam)) return "";
+    const char* const option = hyper.is_adam ? "optimizer" : "momentum";
+    return fmt::format("--{} {} had no effect, because the algorithm never called w.local_step(); pass {}--momentum 0", option,
+                       settings_.options.text(option), hyper.is_adam ? "--optimizer sgd " : "");
+  }
+
+  /// Collective. Runs every local worker up to its next `yield`. All ranks throw if one fails, or if the workers do not yield alike.
+  Yield advance(const std::string& request) {
+    std::istringstream reply;
+    on_all_ranks([&] { reply = call(request); });
+    const std::vector<Yield> yields = ctx_.collect([&](int) {
+      Yield yield;
+      reply >> yield.kind >> yield.bytes >> yield.shapes;
+      return yield;
+    });
+    const auto other = std::ranges::find_if(yields, [&](const Yield& yield) { return yield != yields.front(); });
+    if (other != yields.end()) fail_as_unlike(static_cast<int>(other - yields.begin()));
+    return yields.front();
+  }
+
+  /// Collective. Throws with the tracebacks of worker 0 and of one that yields something else.
+  [[noreturn]] void fail_as_unlike(int other) {
+    std::string tracebacks;
+    std::vector<std::string> actions;
+    for (const int i : {0, other}) {
+      try {
+        on_all_ranks([&] {
+          if (ctx_.exchange().placement().hosts(i)) call(fmt::format("interrupt {}", i));
+        });
+      } catch (const Error& error) {
+        const std::string text = error.what();
+        const std::size_t end = text.rfind(kEndOfTraceback);
+        tracebacks += text.substr(0, end);
+        actions.push_back(text.substr(end + 1));
+      }
+    }
+    throw AgreedError(fmt::format("{}{}all workers of {} must yield alike, but in step {}, {}", tracebacks, kEndOfTraceback, file_,
+                                  ctx_.step() + 1, fmt::join(actions, " and ")));
+  }
+
+  /// Has Python write each worker's message. They start at aligned addresses.
+  void fill_outbox(int64_t bytes) {
+    stride_ = round_up(bytes, kAlignment);
+    outbox_.at_least(stride_ * (ctx_.last() - ctx_.first()));
+    on_all_ranks([&] { call(fmt::format("pack {} {} {}", address(outbox_.data()), outbox_.size(), stride_)); });
+  }
+  const std::byte* message_of(int i) const { return outbox_.data() + stride_ * (i - ctx_.first()); }
+
+  /// Collective. Carries out a round on the topology. Returns the request that hands every worker its inbox.
+  std::string send(int64_t bytes) {
+    fill_outbox(bytes);
+    exchange::Exchange& exchange = ctx_.exchange();
+    if (channel_ < 0) channel_ = agreed([&] { return exchange.open({.name = "yield", .bound = bytes}); });
+    exchange.resize(channel_, bytes);
+    const int64_t phase = exchange.rounds();
+    ctx_.for_each_worker([&](int i) { exchange.post(channel_, i, {message_of(i), bytes}); });
+    exchange.run(phase, {channel_});
+    std::string request = "receive";
+    ctx_.for_each_worker([&](int i) {
+      const topology::MixingRow& row = exchange.topology().mixing(phase).rows[static_cast<std::size_t>(i)];
+      for (std::size_t k = 0; k < row.worker.size(); ++k) {
+        const int from = row.worker[k];
+        if (from != i) request += fmt::format(" {} {} {} {}", i, from, row.weight[k], address(exchange.received(channel_, from, i).data));
+      }
+    });
+    return request;
+  }
+
+  /// Collective. Carries out an all-reduce. Returns the request that hands every worker the mean.
+  std::string average(int64_t bytes) {
+    fill_outbox(bytes);
+    exchange::Exchange& exchange = ctx_.exchange();
+    if (all_reduces_.size() >= kMostLengths) all_reduces_.clear();
+    const int64_t count = bytes / int64_t{sizeof(T)};
+    auto& all_reduce = all_reduces_.try_emplace(count, exchange.transport(), exchange.placement(), ctx_.meter(), count).first->second;
+    const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
+    return "mean " + address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message_of(i)); }));
+  }
+
+  /// A checkpoint holds a worker's w.state() as Python has serialised it.
+  std::vector<int64_t> save(int i) {
+    int64_t words = 0;
+    call(fmt::format("serialise {}", i)) >> words;
+    Buffer<int64_t> shared(ctx_.memory(), words);
+    call("write " + address(shared.data()));
+    return {shared.data(), shared.data() + words};
+  }
+  void restore(int i, std::span<const int64_t> words) {
+    Buffer<int64_t> shared(ctx_.memory(), std::ssize(words));
+    std::ranges::copy(words, shared.data());
+    call(fmt::format("restore {} {} {}", i, address(shared.data()), words.size()));
+  }
+
+  /// The user's own arithmetic counts as mixing. Gradients and optimiser steps time themselves.
+  std::istringstream call(const std::string& request) {
+    const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::mix);
+    return python_.call(request, [this](const std::string& question, std::istream& words) {
+      int i = 0;
+      words >> i;
+      if (question == "gradient") {
+        work_.gradient(i);
+      } else {
+        work_.local_step(i, /*has_argument=*/question == "step_along");
+        has_used_optimizer(i) = 1;
+      }
+      return "done";
+    });
+  }
+
+  void on_all_ranks(const std::function<void()>& action) {
+    const exchange::PhaseTimer timer(ctx_.meter(), exchange::Phase::wait);
+    agreed([&] { exchange::agree(ctx_.exchange().communicator(), action); });
+  }
+
+  std::string address(const void* data) const {
+    const Arena* arena = ctx_.memory().arena();
+    REQUIRE(arena->holds(data), "this rank's shared memory of {} bytes is full", arena->bytes());
+    return address_for_python(*arena, data);
+  }
+
+  int64_t& has_used_optimizer(int i) { return ctx_.state().template worker<int64_t>(uses_optimizer_, i)[0]; }
+
+  static constexpr std::size_t kMostLengths = 8;  // each has buffers of its own
+  Context<T>& ctx_;
+  const Settings& settings_;
+  const std::string file_;
+  LocalWork<T> work_{ctx_};
+  const int uses_optimizer_ = ctx_.state().declare_worker("uses_optimizer", ScalarType::i64, 1, Location::host);
+  Buffer<std::byte> outbox_{ctx_.memory()};
+  int64_t stride_ = 0;                                       // of the messages in the outbox
+  int channel_ = -1;                                         // opened at first use, since a large complete graph has only the mean
+  std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
+  PythonProcess python_;
+};
+
+}  // namespace
+
+const AlgorithmEntry& python_algorithm_entry() {
+  static const AlgorithmEntry entry{.name = "an algorithm in Python",
+                                    .sentence = "",
+                                    .runs_on = one_lane_with_weights,
+                                    .own_topology = "ring",
+                                    .rejects = {{"running-stats=mixed", "it decides itself what is sent, so let it yield w.statistics"}}};
+  return entry;
+}
+
+template <class T>
+std::unique_ptr<Algorithm> make_python_algorithm(Context<T>& ctx, const Settings& settings) {
+  return std::make_unique<PythonAlgorithm<T>>(ctx, settings);
+}
+
+template std::unique_ptr<Algorithm> make_python_algorithm(Context<float>&, const Settings&);
+template std::unique_ptr<Algorithm> make_python_algorithm(Context<double>&, const Settings&);
+
+}  // namespace skewbench::train

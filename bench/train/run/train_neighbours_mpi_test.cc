@@ -1,0 +1,149 @@
+// Training sends a graph's messages between hosts with MPI's neighbour collectives. MPI's profiling interface counts the calls, and makes
+// every two ranks a host of their own.
+// ranks: 3 5
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+#include "bench/train/testing/short_run.h"
+#include "comm/exchange/testing/mpi_test_main.h"
+
+namespace {
+
+struct Traffic {
+  int64_t collectives = 0, collective_bytes = 0, longest_point_to_point = 0, graphs = 0;
+} traffic;
+
+/// The library that MPI_Ineighbor_alltoallw imitates.
+enum class Library { own, reverses_parallel_edges, loses_messages } library = Library::own;
+
+int degree_of(MPI_Comm graph) {
+  int sources = 0, destinations = 0, is_weighted = 0;
+  PMPI_Dist_graph_neighbors_count(graph, &sources, &destinations, &is_weighted);
+  EXPECT_EQ(sources, destinations) << "MPICH 4.0 loses data unless edges are mirrored";
+  return destinations;
+}
+
+/// Reverses the entries of each rank's parallel edges.
+template <class T>
+void reverse_parallel_edges(MPI_Comm graph, T* entries) {
+  const int degree = degree_of(graph);
+  std::vector<int> sources(static_cast<std::size_t>(degree) + 1), destinations = sources, weights = sources;
+  PMPI_Dist_graph_neighbors(graph, degree, sources.data(), weights.data(), degree, destinations.data(), weights.data());
+  const int* const ranks = sources.data();
+  for (const int* first = ranks; first != ranks + degree;) {
+    const int* const last = std::upper_bound(first, ranks + degree, *first);
+    std::reverse(entries + (first - ranks), entries + (last - ranks));
+    first = last;
+  }
+}
+
+}  // namespace
+
+extern "C" {
+
+int MPI_Comm_split_type(MPI_Comm parent, int, int key, MPI_Info, MPI_Comm* host) {
+  int rank = 0;
+  PMPI_Comm_rank(parent, &rank);
+  return PMPI_Comm_split(parent, rank / 2, key, host);
+}
+
+int MPI_Dist_graph_create_adjacent(MPI_Comm parent, int in_degree, const int sources[], const int source_weights[], int out_degree,
+                                   const int destinations[], const int destination_weights[], MPI_Info info, int reorder, MPI_Comm* graph) {
+  ++traffic.graphs;
+  return PMPI_Dist_graph_create_adjacent(parent, in_degree, sources, source_weights, out_degree, destinations, destination_weights, info,
+                                         reorder, graph);
+}
+
+int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI_Aint sent_addresses[], const MPI_Datatype sent_types[],
+                            void* received, const int received_counts[], const MPI_Aint received_addresses[],
+                            const MPI_Datatype received_types[], MPI_Comm graph, MPI_Request* request) {
+  const int degree = degree_of(graph);
+  ++traffic.collectives;
+  for (int edge = 0; edge < degree; ++edge) traffic.collective_bytes += sent_counts[edge];
+  if (library == Library::reverses_parallel_edges) {  // the caller's arrays outlive the request, and it fills them again for each call
+    reverse_parallel_edges(graph, const_cast<int*>(received_counts));
+    reverse_parallel_edges(graph, const_cast<MPI_Aint*>(received_addresses));
+  }
+  if (library == Library::loses_messages) std::fill_n(const_cast<int*>(sent_counts), degree, 0);
+  return PMPI_Ineighbor_alltoallw(sent, sent_counts, sent_addresses, sent_types, received, received_counts, received_addresses,
+                                  received_types, graph, request);
+}
+
+int MPI_Isend(const void* data, int count, MPI_Datatype type, int rank, int tag, MPI_Comm communicator, MPI_Request* request) {
+  traffic.longest_point_to_point = std::max<int64_t>(traffic.longest_point_to_point, count);
+  return PMPI_Isend(data, count, type, rank, tag, communicator, request);
+}
+
+}  // extern "C"
+
+namespace skewbench::train {
+namespace {
+
+constexpr Length kFourSteps{.steps = 4, .evaluate = false};
+
+Settings settings_of(const std::string& scheme, const std::string& options) {
+  return parse_case("train:synthetic:8x8x1,4,256,20/mlp/none/" + scheme + "/seed2/batch=3/lr=0.1" + options);
+}
+
+/// Trains on all ranks, checks the bits against one rank, and returns the traffic of all ranks together.
+Traffic traffic_of(const Settings& settings, Length length = kFourSteps) {
+  const exchange::Communicator& world = *exchange::test_communicator();
+  const Outcome alone = train(settings, exchange::Communicator(MPI_COMM_SELF), length);
+  traffic = {};
+  expect_same_outcome(train(settings, world, length), alone);
+  Traffic all = traffic;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &all.collective_bytes, 1, MPI_INT64_T, MPI_SUM, world.handle()));
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &all.longest_point_to_point, 1, MPI_INT64_T, MPI_MAX, world.handle()));
+  return all;
+}
+
+TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
+  const std::pair<const char*, const char*> cases[] = {{"ring/n7/iid/d_psgd", ""},
+                                                       {"social_network/n32/iid/qg_dsgdm_n", ""},
+                                                       {"double_binary_trees/n9/iid/relaysgd", ""},
+                                                       {"exponential_one_peer/n8/iid/sgp", ""},
+                                                       {"ring/n7/iid/choco", "/codec=qsgd:estimate=contractive"},
+                                                       {"complete/n5/iid/gaia", ""}};
+  for (const auto& [scheme, options] : cases)
+    for (const char* transport : {"", "/exchange=neighbors"}) {
+      SCOPED_TRACE(std::string(scheme) + options + transport);
+      const Traffic sent = traffic_of(settings_of(scheme, std::string(options) + transport));
+      EXPECT_GE(sent.collectives, kFourSteps.steps);
+      EXPECT_GT(sent.collective_bytes, 1000);
+      EXPECT_LE(sent.longest_point_to_point, 16 * 24) << "only lengths and clock times, 24 bytes a worker, may go point to point";
+    }
+}
+
+TEST(NeighbourCollectives, MpiStaysPointToPoint) {
+  const Traffic sent = traffic_of(settings_of("ring/n7/iid/d_psgd", "/exchange=mpi"));
+  EXPECT_EQ(sent.collectives, 0);
+  EXPECT_GT(sent.longest_point_to_point, 1000);
+}
+
+TEST(NeighbourCollectives, EachPhaseMakesItsCommunicatorOnce) {
+  const Settings settings = settings_of("exponential_one_peer/n8/iid/d_psgd", "");
+  EXPECT_EQ(traffic_of(settings, {.steps = 9, .evaluate = false}).graphs, settings.topology.period);
+}
+
+TEST(NeighbourCollectives, TheOrderOfParallelEdgesChangesNoBit) {
+  library = Library::reverses_parallel_edges;
+  traffic_of(settings_of("exponential/n12/iid/d_psgd", ""));
+  traffic_of(settings_of("complete/n12/iid/gaia", ""));
+  library = Library::own;
+}
+
+TEST(NeighbourCollectives, ALibraryThatLosesMessagesIsRefused) {
+  library = Library::loses_messages;
+  std::string refusal;
+  try {
+    train(settings_of("ring/n7/iid/d_psgd", ""), *exchange::test_communicator(), kFourSteps);
+  } catch (const Error& error) {
+    refusal = error.what();
+  }
+  library = Library::own;
+  EXPECT_EQ(refusal, "this MPI library's neighbour collectives lose messages; use transport mpi");
+}
+
+}  // namespace
+}  // namespace skewbench::train

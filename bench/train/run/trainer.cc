@@ -1,0 +1,223 @@
+#include "bench/train/run/trainer.h"
+
+#include <unistd.h>
+
+#include "bench/train/run/evaluation.h"
+#include "bench/train/algorithms/python_algorithm.h"
+#include "bench/train/results/saved_model.h"
+#include "bench/train/tasks/make_task.h"
+#include "bench/train/tasks/pytorch_order.h"
+#include "kernels/device/device.h"
+
+namespace skewbench::train {
+namespace {
+
+/// Collective. Selects a GPU by the host-local rank (modulo the GPU count) and returns a queue with the chosen kernel versions, or null for
+/// --device host. If any rank cannot use its device or the requested library, all ranks throw the same error. Later errors from CUDA, NCCL
+/// and cuDNN include the rank and the case.
+std::unique_ptr<device::Queue> open_device(const Settings& settings, const exchange::Communicator& communicator) {
+  if (!settings.on_device) return nullptr;
+  error_context() = fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
+  const int local = exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).rank();
+  std::unique_ptr<device::Queue> queue;
+  exchange::agree(communicator, [&] {
+    const std::string reason = device::why_unusable();
+    REQUIRE(reason.empty(), "--device cuda: {}", reason);
+    device::select(local);
+    const std::string no_vendor = settings.kernels.vendor ? device::why_no_cudnn() : "";
+    REQUIRE(no_vendor.empty(), "--kernels vendor: {}", no_vendor);
+    queue = std::make_unique<device::Queue>(settings.kernels);
+    queue->use_graphs(settings.cuda_graph);
+  });
+  return queue;
+}
+
+/// Collective. Returns memory that other processes can map, if the transport or an algorithm in Python needs it.
+std::unique_ptr<Arena> open_arena(const Settings& settings, const exchange::Communicator& communicator) {
+  std::unique_ptr<Arena> arena = exchange::make_arena(communicator, settings.options.text("exchange"));
+  if (!arena && settings.algorithm_file) arena = std::make_unique<Arena>(sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE));
+  return arena;
+}
+
+/// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory. The rest is left for
+/// what is allocated later: messages, workspaces, graphs and evaluations.
+void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int ranks_on_host) {
+  if (bytes_per_stream == 0) return;
+  const int64_t budget = device::free_bytes() / 4 / ceil_div(ranks_on_host, device::count());
+  for (int added = 1; added < wanted && added * bytes_per_stream <= budget; ++added) queue.add_stream();
+}
+
+}  // namespace
+
+template <class T>
+Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset, const partitions::Partition& partition,
+                    const exchange::Communicator& communicator, std::shared_ptr<Task<T>> task)
+    : settings_(settings), placement_(settings.workers, communicator.size(), communicator.rank()),
+      queue_(open_device(settings, communicator)), arena_(queue_ ? nullptr : open_arena(settings, communicator)),
+      state_(placement_.first(), placement_.last(),
+             queue_   ? Memory(*queue_)
+             : arena_ ? Memory(*arena_)
+             : task   ? task->memory()
+                      : Memory()),
+      steps_(state_.declare_global("steps", ScalarType::i64, 1, Location::host)),
+      exchange_(exchange::make_transport(communicator, state_.memory(), settings.options.text("exchange")), placement_, settings.topology,
+                meter_, state_),
+      task_(std::move(task)) {
+  meter_.ledger.declare_in(state_);
+  meter_.clock.start(state_, placement_, settings_.speeds);
+  exchange_.lose_messages(settings.drop, settings.hyper.seed);
+  if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
+  const int ranks_on_host = queue_ ? exchange::Communicator(communicator.handle(), exchange::Ranks::of_this_host).size() : 0;
+  exchange::agree(communicator, [&] {
+    if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
+    if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());
+    REQUIRE(settings.hyper.batch > 1 || task_->why_no_batch_of_one().empty(), "--batch 1: {}; use a larger batch, or group norm",
+            task_->why_no_batch_of_one());
+    task_->use_memory(state_.memory());
+    task_->reserve(settings.hyper.batch);
+    feed_ = std::make_unique<DataFeed>(dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
+                                       partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed));
+    ctx_ = std::make_unique<Context<T>>(*task_, exchange_, state_, *feed_, settings.hyper);
+    if (!settings.initial_model.empty() && !settings.task) ctx_->start_from(read_saved_model<T>(settings, dataset, task_->layout()).data());
+    if (settings_.stream) feed_->arrive_as_streams(*settings_.stream, meter_.clock);
+    ctx_->record("virtual_seconds", "virtual clock of a worker, in s", [this](int i) { return meter_.clock.now(i); });
+    if (const Streams* streams = feed_->streams()) {
+      ctx_->record("stream_rate", "arriving samples per second", [streams](int i) { return streams->rate(i); });
+      ctx_->record("buffered_samples", "samples that have arrived and were neither used nor dropped",
+                   [streams](int i) { return streams->buffered(i); });
+      ctx_->record("stream_wait", "time spent waiting for samples, in s", [streams](int i) { return streams->waited(i); });
+    }
+    if (settings.hyper.absence.any()) ctx_->samples().count_with([this](int64_t step) { return samples_of_present_workers(step); });
+    if (settings.algorithm_file) algorithm_ = make_python_algorithm(*ctx_, settings);
+    else algorithm_ = make_algorithm(find_algorithm(settings.options.text("algorithm")).entry, *ctx_);
+    record_samples();
+    if (queue_)
+      add_streams(*queue_, std::min(settings.cuda_streams, placement_.local()), task_->bytes_per_stream(settings.hyper.batch),
+                  ranks_on_host);
+  });
+}
+
+/// Sends the dataset's one-time messages to worker 0, and the replies back (tasks/collaboration.h).
+template <class T>
+void Trainer<T>::exchange_setup_messages(const partitions::Dataset& dataset) {
+  const topology::Graph& graph = settings_.topology.graph(0);
+  REQUIRE(std::ssize(graph.in(0)) == settings_.workers - 1 && std::ssize(graph.out(0)) == settings_.workers - 1,
+          "--dataset {} needs an edge between worker 0 and every other worker, which {} lacks; use --topology star or complete",
+          settings_.options.text("dataset"), settings_.topology.name);
+  for (const auto& [name, messages] : {std::pair{"setup_requests", &dataset.setup_requests}, {"setup_replies", &dataset.setup_replies}}) {
+    const bool is_reply = messages == &dataset.setup_replies;
+    const auto longest = std::ranges::max_element(*messages, {}, &std::vector<float>::size);
+    const int channel = exchange_.open({.name = name,
+                                        .addressing = exchange::Addressing::per_edge,
+                                        .element_bytes = sizeof(float),
+                                        .bound = std::ssize(*longest),
+                                        .fixed_length = false,
+                                        .location = Location::host});
+    for (const auto& [from, to] : graph.edges()) {
+      const std::vector<float>& message = (*messages)[static_cast<std::size_t>(is_reply ? to : from)];
+      const bool is_sent = (is_reply ? from : to) == 0;
+      if (placement_.hosts(from)) exchange_.post(channel, from, to, {message.data(), is_sent ? std::ssize(message) : 0});
+    }
+    exchange_.run(/*phase=*/0, {channel});
+  }
+}
+
+template <class T>
+int64_t Trainer<T>::samples_of_present_workers(int64_t step) const {
+  int64_t samples = 0;
+  for (int i = 0; i < settings_.workers; ++i)
+    if (!settings_.hyper.absence.is_absent(i, step)) samples += settings_.hyper.batch;
+  return samples;
+}
+
+/// Adds the columns that show who has trained how much, if that can differ.
+template <class T>
+void Trainer<T>::record_samples() {
+  if (!ctx_->samples().is_uneven() && !feed_->streams()) return;
+  ctx_->record("samples_seen", "training samples that the worker has drawn", [this](int i) { return feed_->samples_drawn(i); });
+  if (!ctx_->samples().is_uneven()) return;
+  ctx_->record("share_of_updates", "a worker's share of the samples that all have trained on (fraction)", [this](int i) {
+    const int64_t all = ctx_->samples().after(state_.global<int64_t>(steps_)[0]);
+    return all > 0 ? static_cast<double>(feed_->samples_drawn(i)) / static_cast<double>(all) : std::nan("");
+  });
+}
+
+/// Collective. An absent worker's clock stands still in gossip. It returns at the time of its latest neighbour, not in the past.
+/// Without any edges, it returns at the time of the latest worker.
+template <class T>
+void Trainer<T>::set_clocks_of_returning_workers() {
+  const int64_t step = ctx_->step();
+  const auto returns = [&](int i) { return step > 0 && !ctx_->is_absent(i) && settings_.hyper.absence.is_absent(i, step - 1); };
+  bool any_returns = false;
+  for (int i = 0; i < settings_.workers && !any_returns; ++i) any_returns = returns(i);
+  if (!any_returns) return;
+  const std::vector<double> now = ctx_->collect([&](int i) { return meter_.clock.now(i); });
+  ctx_->for_each_worker([&](int i) {
+    if (!returns(i)) return;
+    for (const topology::Graph& graph : settings_.topology.graphs) {
+      if (graph.edge_count() == 0) meter_.clock.wait_until(i, std::ranges::max(now));
+      for (const int j : graph.in(i)) meter_.clock.wait_until(i, now[static_cast<std::size_t>(j)]);
+    }
+  });
+}
+
+template <class T>
+std::vector<int64_t> Trainer<T>::evaluation_steps() const {
+  const int64_t steps = planned_steps();
+  const Duration& every = settings_.eval_every;
+  if (settings_.eval_seconds) return {steps};
+  if (every.is_steps || !ctx_->samples().is_uneven()) return train::evaluation_steps(steps_in(every), steps);
+  return train::evaluation_steps(ctx_->samples(), every.count, steps);
+}
+
+template <class T>
+void Trainer<T>::begin_step(double epoch) {
+  int64_t& steps = state_.global<int64_t>(steps_)[0];
+  exchange::activity.step = steps;
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->samples(), planned_steps()));
+  ++steps;
+  if (!settings_.hyper.absence.any() || settings_.hyper.has_partial_rounds) return;
+  set_clocks_of_returning_workers();
+  if (samples_of_present_workers(ctx_->step()) == 0) ctx_->let_step_pass();
+}
+
+template <class T>
+std::vector<std::string> Trainer<T>::closing_warnings(int64_t steps) {
+  return {warning_between_averages(steps), algorithm_->closing_warning(), warning_of_young_statistics()};
+}
+
+/// Empty unless the run has ended between two periodic averages.
+template <class T>
+std::string Trainer<T>::warning_between_averages(int64_t steps) const {
+  const int64_t since = algorithm_->steps_since_average();
+  if (since == 0 || settings_.workers == 1) return "";
+  return fmt::format(
+      "{} ended at step {}, {}: the workers' own models may score worse than their average", settings_.options.text("algorithm"), steps,
+      since == steps ? "before its first average" : fmt::format("between two averages (the last at step {})", steps - since));
+}
+
+/// Collective. Empty unless workers that seldom took part are evaluated with running statistics of their own.
+template <class T>
+std::string Trainer<T>::warning_of_young_statistics() {
+  constexpr int64_t kEnoughBatches = 50;  // each keeps 0.9 of a statistic, so 0.5 % of the initial one is left
+  const bool has_local_statistics = ctx_->exchanged() < ctx_->layout().size() && !settings_.hyper.freeze_statistics;
+  if (!ctx_->samples().is_uneven() || !has_local_statistics) return "";
+  const std::vector<int64_t> batches = ctx_->collect([&](int i) { return ctx_->updates_so_far(i); });
+  const auto young = std::ranges::count_if(batches, [](int64_t count) { return count < kEnoughBatches; });
+  if (young == 0) return "";
+  return fmt::format(
+      "{} of {} workers trained on fewer than {} batches, so their running statistics spoil the scores; use --running-stats mixed", young,
+      settings_.workers, kEnoughBatches);
+}
+
+template <class T>
+std::string Trainer<T>::mean_route(exchange::VirtualClock& clock) const {
+  if (!takes_exact_means(settings_)) return "";
+  const auto elements = static_cast<double>(ctx_->exchanged() / algorithm_->parts_of_mean());
+  return clock.route_of(topology::Collective::mean, elements * sizeof(T)).route.name();
+}
+
+template class Trainer<float>;
+template class Trainer<double>;
+
+}  // namespace skewbench::train

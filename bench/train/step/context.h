@@ -1,0 +1,446 @@
+// The interface between an algorithm and the driver. Context provides the workers, their vectors and samples, the task and the exchange.
+// LocalStep and GossipAverage, in step_halves.h, are the two halves of a typical step.
+// Vectors may be in device memory, so algorithms use these methods and the schemes instead of accessing elements. On a device the calls are
+// asynchronous, and block only when they return a value.
+#pragma once
+
+#include <algorithm>
+#include <cmath>
+#include <deque>
+#include <functional>
+#include <initializer_list>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "bench/train/step/absence.h"
+#include "bench/train/step/data_feed.h"
+#include "bench/train/step/sample_count.h"
+#include "bench/train/step/task.h"
+#include "comm/codec/codecs.h"
+#include "comm/exchange/all_gather.h"
+#include "comm/exchange/exchange.h"
+#include "comm/exchange/phase_timer.h"
+#include "kernels/base/aligned.h"
+#include "kernels/base/parameters.h"
+#include "kernels/device/state.h"
+#include "kernels/mix/mix.h"
+#include "kernels/sgd/device_layout.h"
+#include "kernels/squared_distance/squared_distance.h"
+
+namespace skewbench::train {
+
+/// The common hyperparameters, and the parameters of the chosen algorithm.
+struct Hyperparameters {
+  double lr = 0;  ///< base learning rate, before the schedule
+  double momentum = 0.9, weight_decay = 0;
+  bool is_nesterov = true;  ///< false: heavy ball
+  bool is_adam = false;     ///< uses `momentum` as beta1
+  bool is_adamw = false;    ///< Adam whose weight decay is not part of the gradient
+  int64_t batch = 32;
+  std::optional<double> clip_norm{};  ///< largest norm of a worker's gradient
+  bool mix_statistics = false;        ///< running statistics are exchanged like parameters
+  bool freeze_statistics = false;
+  bool plain_loops = false;         ///< --kernels ref, which includes the optimiser
+  bool reduces_by_library = false;  ///< --all-reduce library
+  uint64_t seed = 1;
+  Absence absence{};
+  bool has_partial_rounds = false;  ///< a federated algorithm samples its workers, or leaves absent ones out
+  codec::Choice codec{};            ///< for algorithms that support compression
+  Parameters algorithm{};           ///< from --algorithm NAME:...
+};
+
+/// One zero-initialised flat vector per worker, declared as named state. v(i) is the vector of local worker i.
+template <class T>
+class Vectors {
+ public:
+  Vectors(StateTable& state, const char* name, int64_t length, Keep keep)
+      : state_(&state), handle_(state.declare_worker(name, scalar_type<T>(), length, Location::compute, keep)) {}
+  /// Looks up vectors that are already declared.
+  Vectors(StateTable& state, const std::string& name)
+      : state_(&state),
+        handle_(static_cast<int>(std::ranges::find(state.arrays(), name, &StateTable::Array::name) - state.arrays().begin())) {
+    REQUIRE(handle_ < std::ssize(state.arrays()), "no vectors named {} have been declared", name);
+  }
+  T* operator()(int worker) const { return state_->worker<T>(handle_, worker).data(); }
+
+ private:
+  StateTable* state_;
+  int handle_;
+};
+
+template <class T>
+class Context {
+  Hyperparameters hyper_;  // These come first because the initialiser of `x` uses them.
+  Task<T>& task_;
+  exchange::Exchange& exchange_;
+  StateTable& state_;
+  DataFeed& feed_;
+  const Layout& layout_;
+  SampleCount samples_{feed_.dataset().train.count, hyper_.batch* workers()};
+
+ public:
+  /// Sets every local worker's model to the task's initial vector. The references must outlive the context. The task, the state and the
+  /// exchange must use the same memory.
+  Context(Task<T>& task, exchange::Exchange& exchange, StateTable& state, DataFeed& feed, const Hyperparameters& hyper)
+      : hyper_(hyper), task_(task), exchange_(exchange), state_(state), feed_(feed), layout_(task.layout()), x(vectors("x")),
+        sgd_layout_(layout_, memory().on_device()), initial_(memory(), layout_.size()), distance_(memory(), 1),
+        origin_(memory(), hyper.clip_norm ? layout_.statistics_begin() : 0),
+        loss_sum_(state.declare_worker("loss_sum", ScalarType::f64, 1, Location::host)),
+        counted_batches_(state.declare_worker("counted_batches", ScalarType::f64, 1, Location::host)),
+        rates_(state.global<double>(state.declare_global("rates", ScalarType::f64, 2, Location::host)).data()) {
+    AlignedVector<T> start(static_cast<std::size_t>(layout_.size()));
+    task.initial_parameters(hyper.seed, start.data());
+    start_from(start.data());
+    gradients_.emplace_back(memory(), layout_.size());
+    task.between_layers = [this] { exchange_.progress(); };
+  }
+  ~Context() {
+    task_.between_layers = [] {};
+  }
+  Context(const Context&) = delete;
+  Context& operator=(const Context&) = delete;
+
+  const Vectors<T> x;  ///< the models: x(i) is the flat vector of local worker i, described by layout()
+
+  /// Declares another vector per worker under a unique name. Scratch vectors are valid only within a step.
+  Vectors<T> vectors(const char* name, Keep keep = Keep::kept) { return {state_, name, layout_.size(), keep}; }
+  /// Declares a zero-initialised vector that all workers share. It must be the same on every rank.
+  T* shared_vector(const char* name) { return state_.global<T>(state_.declare_global(name, scalar_type<T>(), layout_.size())).data(); }
+
+  /// Declares zero-initialised numbers in host memory. They must be the same on every rank.
+  template <class Number>
+  std::span<Number> shared_record(const char* name, int64_t length = 1) {
+    return state_.global<Number>(state_.declare_global(name, scalar_type<Number>(), length, Location::host));
+  }
+
+  int workers() const { return exchange_.placement().workers(); }
+  int first() const { return exchange_.placement().first(); }  ///< local workers: first() .. last() - 1
+  int last() const { return exchange_.placement().last(); }
+  const Hyperparameters& hyper() const { return hyper_; }
+  const Parameters& parameters() const { return hyper_.algorithm; }  ///< from --algorithm NAME:...
+  /// Changes a tunable parameter from this step on.
+  void set_parameter(const std::string& parameter, const std::string& value) { hyper_.algorithm.set(parameter, value); }
+  const Layout& layout() const { return layout_; }
+  Task<T>& task() { return task_; }
+  exchange::Exchange& exchange() { return exchange_; }
+  exchange::Meter& meter() { return exchange_.meter(); }
+  exchange::VirtualClock& clock() { return meter().clock; }  ///< the only clock that decisions may depend on
+  StateTable& state() { return state_; }
+  Memory memory() const { return state_.memory(); }
+  DataFeed& feed() { return feed_; }
+
+  SampleCount& samples() { return samples_; }
+  bool is_absent(int worker) const { return hyper_.absence.is_absent(worker, step_); }  ///< in this step; of any worker
+  /// Advances the workers' clocks by a batch, for a step in which nobody takes part.
+  void let_step_pass() {
+    for_each_worker([&](int i) { clock().compute(i, static_cast<double>(hyper_.batch)); });
+  }
+  /// Returns the batches that a local worker has trained on. Ask before it draws in this step.
+  int64_t updates_so_far(int worker) const { return samples_.is_uneven() ? feed_.samples_drawn(worker) / hyper_.batch : step_; }
+
+  int64_t step() const { return step_; }
+  double epoch() const { return epoch_; }                                    ///< epochs completed before this step
+  double lr() const { return rates_[0]; }                                    ///< current learning rate; 0 when a warm-up starts
+  double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< the schedule's current factor
+  /// Returns lr() divided by the previous step's learning rate, or 0 if that was 0 or this is the first step.
+  double change_of_lr() const { return rates_[1] > 0 ? rates_[0] / rates_[1] : 0; }
+
+  /// Returns the length of the exchanged prefix of the flat vector. It includes the running statistics only if they are mixed.
+  int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
+
+  const T* initial() const { return initial_.data(); }
+  /// Returns a scratch vector. Workers that run in parallel get different ones, so ask for it inside their loop.
+  T* gradient() {
+    const std::size_t turn = memory().on_device() ? memory().queue().turn() : 0;
+    while (gradients_.size() <= turn) gradients_.emplace_back(memory());
+    return gradients_[turn].at_least(layout_.size());
+  }
+
+  template <class Action>
+  void for_each_worker(Action action) const {  ///< action(i) for the local workers, ascending
+    for (int i = first(); i < last(); ++i) action(i);
+  }
+  /// The same, but a device may overlap the workers. action(i) may write only gradient() and vectors that no other worker uses.
+  void for_each_worker_in_parallel(const std::function<void(int)>& action) const { device::take_turns(memory(), first(), last(), action); }
+
+  /// Returns the worker's next `count` training samples (0: the batch size). They are valid until its next draw.
+  const Batch& draw(int worker, int64_t count = 0) { return feed_.draw(worker, count > 0 ? count : hyper_.batch); }
+
+  /// Draws a batch, writes the gradient at `parameters` and records the training loss. For networks, see models/network.cc next.
+  /// Every gradient that the context computes is clipped by --clip-norm.
+  void train(int worker, const T* parameters, T* gradient, int64_t count = 0) {
+    train_on(draw(worker, count), worker, parameters, gradient);
+  }
+  void train_on(const Batch& batch, int worker, const T* parameters, T* gradient) {
+    train_with(worker, batch, [&](double& loss) {
+      task_.enqueue_gradient(parameters, batch, gradient, loss);
+      clip(gradient);
+    });
+  }
+
+  /// Charges the work to `worker`. The samples may belong to any worker.
+  double loss_and_gradient(int worker, const T* parameters, const Batch& batch, T* gradient) {
+    return compute(worker, static_cast<double>(batch.count), [&] {
+      const double loss = task_.loss_and_gradient(parameters, batch, gradient);
+      clip(gradient);
+      return loss;
+    });
+  }
+  /// Costs a third of a gradient on the virtual clock.
+  Evaluation evaluate(int worker, const T* parameters, const Batch& batch) {
+    return compute(worker, static_cast<double>(batch.count) / 3, [&] { return task_.evaluate(parameters, batch); });
+  }
+  /// Runs any other computation of `worker`, and charges the virtual clock for the gradients of `samples` samples.
+  template <class Action>
+  auto compute(int worker, double samples, Action action) {
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
+    clock().compute(worker, samples);
+    return action();
+  }
+
+  void record_loss(int worker, double loss) { record_loss({worker, step_, loss}); }
+  /// The same for a batch of only `count` samples. The run averages over full batches.
+  void record_loss_of_part(int worker, double loss, int64_t count) {
+    const auto part = static_cast<double>(count), full = static_cast<double>(hyper_.batch);
+    if (loss != kNoTargets) record_loss({worker, step_, loss * part / full}, part / full);
+  }
+
+  /// Returns the optimiser options of this step, for step_of(). Most algorithms use LocalStep instead.
+  sgd::Options optimizer() const {
+    sgd::Options options{.lr = lr(),
+                         .momentum = hyper_.momentum,
+                         .weight_decay = hyper_.weight_decay,
+                         .nesterov = hyper_.is_nesterov,
+                         .frozen_statistics = hyper_.freeze_statistics,
+                         .decoupled_decay = hyper_.is_adamw};
+    options.correct_moments(step_);
+    return options;
+  }
+
+  /// The same with Adam's correction for the worker's own number of updates. Ask before it draws.
+  sgd::Options optimizer_of(int worker) const {
+    sgd::Options options = optimizer();
+    if (samples_.is_uneven()) options.correct_moments(updates_so_far(worker));
+    return options;
+  }
+
+  /// An optimiser moment: a flat vector, or null. It is read-only unless `is_stored`.
+  struct Moment {
+    T* values = nullptr;
+    bool is_stored = true;
+  };
+  /// out <- one optimiser step from `parameters`: Adam if there is a second moment, otherwise SGD. See kernels/sgd/sgd.h.
+  void step_of(const sgd::Options& optimizer, const T* parameters, const T* gradient, T* out, Moment first, Moment second = {}) {
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
+    apply(update_of(optimizer, parameters, gradient, out, first, second));
+  }
+  /// train() at x_i into gradient(), then step_of() from x_i. For a network on a device, both are one launch, unless it clips.
+  void train_and_step(int worker, const sgd::Options& optimizer, T* out, Moment first, Moment second = {}) {
+    const Batch& batch = draw(worker);
+    const sgd::BasicStep<T> update = update_of(optimizer, x(worker), gradient(), out, first, second);
+    train_with(worker, batch, [&](double& loss) {
+      if (!hyper_.clip_norm && task_.enqueue_step(batch, gradient(), update, loss)) return;
+      task_.enqueue_gradient(update.x, batch, gradient(), loss);
+      clip(gradient());
+      apply(update);
+    });
+  }
+
+  /// The same as train(), with the weight decay added to the gradient.
+  void train_with_decay(int worker, const T* parameters, T* gradient) {
+    train(worker, parameters, gradient);
+    if (hyper_.weight_decay != 0) combine_parameters({{1, gradient}, {1, parameters, Times::decay}}, gradient);
+  }
+  /// out <- from - lr gradient, or a heavy-ball step if `momentum` is given. Updates the running statistics, and adds no weight decay.
+  void descend(const T* from, const T* gradient, T* out, Moment momentum = {}) {
+    sgd::Options plain = optimizer();
+    plain.weight_decay = 0, plain.nesterov = false;
+    if (!momentum.values) plain.momentum = 0;
+    step_of(plain, from, gradient, out, momentum);
+  }
+
+  /// Returns |a - b|_2 over the parameters. Synchronises with the device.
+  double distance(const T* a, const T* b) { return std::sqrt(distance_squared(a, b, layout_.statistics_begin())); }
+  double distance_squared(const T* a, const T* b, int64_t count) {
+    double square = 0;
+    device::run(memory(), squared_distance::BasicDistance<T>{count, a, b, distance_.data()});  // the gaps are zero in both
+    memory().download(&square, distance_.data(), sizeof square);
+    return square;
+  }
+
+  /// Scales a term of a weighted sum by each tensor's learning rate or weight decay. per_rate divides by the learning rate (at least 1e-8,
+  /// because a warm-up starts at 0), which turns a difference of models into a gradient. decay is the part in the gradient: 0 with AdamW.
+  enum class Times { one, per_rate, rate, decay };
+  struct Term {
+    double weight;
+    const T* x;
+    Times times = Times::one;
+  };
+  /// out = sum of weight * x over the parameters (running statistics stay as they are): w_0 x_0, then fma(w_k, x_k, .) in the
+  /// given order. out may be one of the x_k.
+  void combine_parameters(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.statistics_begin()); }
+  /// The same over all that a message carries: the parameters and, with --running-stats mixed, the running statistics.
+  void combine_with_mixed_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, exchanged()); }
+  /// The same over the whole vector, whatever --running-stats says.
+  void combine_with_all_statistics(std::initializer_list<Term> terms, T* out) { combine_range(terms, out, 0, layout_.size()); }
+  /// The same over only the running statistics that a message carries, if any.
+  void combine_mixed_statistics(std::initializer_list<Term> terms, T* out) {
+    combine_range(terms, out, layout_.statistics_begin(), exchanged());
+  }
+  /// The same over the elements from `begin` to `end` - 1 of the flat vectors.
+  void combine_range(std::initializer_list<Term> terms, T* out, int64_t begin, int64_t end) {
+    const auto& tensors = layout_.tensors();
+    const bool is_plain = std::ranges::all_of(terms, [](const Term& term) { return term.times == Times::one; });
+    for (std::size_t t = 0; t < tensors.size() && tensors[t].offset < end;) {  // one range of equal weights at a time; gaps are zero
+      const Tensor& tensor = tensors[t];
+      const auto is_alike = [&](const Tensor& other) {
+        return is_plain || (other.lr_multiplier == tensor.lr_multiplier && other.decay_multiplier == tensor.decay_multiplier);
+      };
+      while (t < tensors.size() && is_alike(tensors[t]) && tensors[t].offset < end) ++t;
+      const int64_t first = std::max(begin, tensor.offset), next = t < tensors.size() ? std::min(tensors[t].offset, end) : end;
+      if (first >= next) continue;
+      std::vector<mix::Input<T>> inputs;
+      for (const Term& term : terms) inputs.push_back({term.x + first, 1, static_cast<T>(weight_of(term, tensor))});
+      mix::mix<T>(memory(), inputs, next - first, out + first, 1);
+    }
+  }
+
+  void copy(const T* from, T* to) { copy(from, to, layout_.size()); }
+  void copy(const T* from, T* to, int64_t count) { memory().copy(to, from, count * static_cast<int64_t>(sizeof(T))); }
+  void zero(T* vector, int64_t count) { memory().zero(vector, count * static_cast<int64_t>(sizeof(T))); }
+
+  /// Copies the elements that are not exchanged (local running statistics) between two vectors of a worker.
+  void copy_unexchanged(const T* from, T* to) { copy(from + exchanged(), to + exchanged(), layout_.size() - exchanged()); }
+
+  /// Collective. Takes one record per local worker and returns the records of all workers, in worker order.
+  template <class Record>
+  std::vector<Record> all_gather(const std::vector<Record>& local) {
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::exchange);
+    return exchange::all_gather(exchange_.communicator(), exchange_.placement(), meter(), local);
+  }
+
+  /// A per-worker metric that every evaluation writes to the result file as recorded/NAME. `of` is called for local workers only. Call
+  /// record() in a constructor, with the same names in the same order on every rank.
+  struct Recorded {
+    std::string name, sentence;  ///< the description includes the unit
+    std::function<double(int worker)> of;
+  };
+  void record(std::string name, std::string sentence, std::function<double(int)> of) {
+    recorded_.push_back({std::move(name), std::move(sentence), std::move(of)});
+  }
+
+  /// Called before each evaluation. An algorithm whose workers hold partial models assembles x(i) here, without counting bytes.
+  std::function<void()> complete_models = [] {};
+
+  // Used by the driver, not by algorithms.
+  /// Makes a vector on the host the initial one of all workers. Algorithms read it when they are constructed.
+  void start_from(const T* start) {
+    memory().upload(initial_.data(), start, layout_.size() * static_cast<int64_t>(sizeof(T)));
+    for (int i = first(); i < last(); ++i) copy(initial_.data(), x(i));
+  }
+  /// Collective. Returns of(i) for all workers. Unlike all_gather(), it counts neither bytes nor time.
+  template <class Function>
+  auto collect(Function of) {
+    std::vector<decltype(of(0))> local;
+    for_each_worker([&](int i) { local.push_back(of(i)); });
+    exchange::Meter uncounted;
+    return exchange::all_gather(exchange_.communicator(), exchange_.placement(), uncounted, local);
+  }
+  const std::vector<Recorded>& recorded() const { return recorded_; }
+  void set_step(int64_t step, double epoch, double lr) { step_ = step, epoch_ = epoch, rates_[1] = rates_[0], rates_[0] = lr; }
+  /// The first non-finite training loss of a local worker.
+  struct Divergence {
+    int64_t step;
+    int worker;
+  };
+  std::optional<Divergence> diverged() {
+    settle();
+    return diverged_;
+  }
+  std::vector<double> take_losses() {  ///< Collective. Returns every worker's sum of losses since the last call.
+    settle();
+    return collect([&](int i) { return std::exchange(state_.worker<double>(loss_sum_, i)[0], 0.0); });
+  }
+  std::vector<double> take_counted_batches() {  ///< The same for the number of full batches behind those sums.
+    settle();
+    return collect([&](int i) { return std::exchange(counted_batches(i), 0.0); });
+  }
+
+ private:
+  struct Loss {
+    int worker;
+    int64_t step;
+    double loss;
+  };
+  double& counted_batches(int worker) { return state_.worker<double>(counted_batches_, worker)[0]; }
+  void record_loss(const Loss& of, double batches = 1) {
+    if (of.loss == kNoTargets) return;
+    state_.worker<double>(loss_sum_, of.worker)[0] += of.loss;
+    counted_batches(of.worker) += batches;
+    const bool is_first = !diverged_ || (of.step == diverged_->step && of.worker < diverged_->worker);  // in whatever order they ran
+    if (!std::isfinite(of.loss) && is_first) diverged_ = {of.step, of.worker};
+  }
+
+  /// Calls enqueue(loss), charges the batch to the worker and records the loss once it is known.
+  template <class Action>
+  void train_with(int worker, const Batch& batch, Action enqueue) {
+    {
+      const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);  // settle() times itself
+      enqueue(pending_losses_.emplace_back(Loss{worker, step_, 0.0}).loss);
+    }
+    clock().compute(worker, static_cast<double>(batch.count));
+    if (!memory().on_device() || pending_losses_.size() >= kMaxPendingLosses) settle();
+  }
+
+  /// The rule of torch.nn.utils.clip_grad_norm_, over the parameters. Synchronises with the device. A gradient that is not finite stays so.
+  void clip(T* gradient) {
+    if (!hyper_.clip_norm) return;
+    const double factor = *hyper_.clip_norm / (distance(gradient, origin_.data()) + 1e-6);
+    if (factor > 0 && factor < 1) combine_parameters({{factor, gradient}}, gradient);
+  }
+
+  sgd::BasicStep<T> update_of(const sgd::Options& optimizer, const T* from, const T* gradient, T* out, Moment first, Moment second) const {
+    return {sgd_layout_.table(), optimizer, from, gradient, first.values, out, first.is_stored, second.values, second.is_stored};
+  }
+  void apply(const sgd::BasicStep<T>& update) {
+    if (hyper_.plain_loops && !memory().on_device()) run_ref(update);
+    else device::run(memory(), update);
+  }
+
+  /// Waits for the device and records the pending losses.
+  void settle() {
+    const exchange::PhaseTimer timer(meter(), exchange::Phase::compute);
+    task_.settle();
+    for (const Loss& loss : pending_losses_) record_loss(loss);
+    pending_losses_.clear();
+  }
+
+  double weight_of(const Term& term, const Tensor& tensor) const {
+    const double rate = lr() * tensor.lr_multiplier;
+    switch (term.times) {
+      case Times::per_rate: return term.weight / std::max(rate, 1e-8);
+      case Times::rate: return term.weight * rate;
+      case Times::decay: return hyper_.is_adamw ? 0 : term.weight * hyper_.weight_decay * tensor.decay_multiplier;
+      default: return term.weight;
+    }
+  }
+
+  static constexpr std::size_t kMaxPendingLosses = 1024;
+  sgd::DeviceLayout sgd_layout_;
+  Buffer<T> initial_;
+  std::vector<Buffer<T>> gradients_;  // [stream]
+  Buffer<double> distance_;
+  Buffer<T> origin_;                 // zeros; empty without --clip-norm
+  std::deque<Loss> pending_losses_;  // a deque keeps their addresses stable
+  int loss_sum_, counted_batches_;
+  double* const rates_;  // learning rates of this step and the previous one
+  int64_t step_ = 0;
+  double epoch_ = 0;
+  std::optional<Divergence> diverged_;
+  std::vector<Recorded> recorded_;
+};
+
+}  // namespace skewbench::train

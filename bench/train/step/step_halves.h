@@ -1,0 +1,71 @@
+// The two halves of a typical step: LocalStep (gradient and optimiser) and GossipAverage. Both follow --absence by themselves.
+#pragma once
+
+#include "bench/train/step/context.h"
+#include "comm/gossip/gossip.h"
+
+namespace skewbench::train {
+
+/// A worker's local optimiser step, h_i = x_i - lr d_i. Its moments, if any, are never exchanged.
+///   d_i = g_i + beta m_i       --momentum-kind nesterov, m_i <- beta m_i + g_i
+///   d_i = m_i                  --momentum-kind heavy_ball
+///   d_i = Adam's               --optimizer adam; adamw adds the weight decay to d_i instead of g_i
+template <class T>
+class LocalStep {
+ public:
+  /// Declares the moments; SGD has none if --momentum is 0.
+  explicit LocalStep(Context<T>& ctx) : ctx_(ctx) {
+    if (ctx.hyper().momentum != 0 || ctx.hyper().is_adam) momentum_ = ctx.vectors("momentum");
+    if (ctx.hyper().is_adam) second_moment_ = ctx.vectors("second_moment");
+  }
+
+  /// out <- one step from x_i on the worker's next batch. With `keep_momentum` the moments are read but not updated. An absent worker
+  /// takes none, so out <- x_i.
+  void take(int worker, T* out, bool keep_momentum = false) {
+    if (ctx_.is_absent(worker)) {
+      if (out != ctx_.x(worker)) ctx_.copy(ctx_.x(worker), out);
+      return;
+    }
+    ctx_.train_and_step(worker, ctx_.optimizer_of(worker), out, {momentum(worker), !keep_momentum},
+                        {second_moment(worker), !keep_momentum});
+  }
+
+  /// The same with a given gradient. out may be x_i.
+  void update(int worker, const T* gradient, T* out, bool keep_momentum = false) {
+    ctx_.step_of(ctx_.optimizer(), ctx_.x(worker), gradient, out, {momentum(worker), !keep_momentum},
+                 {second_moment(worker), !keep_momentum});
+  }
+
+  /// out <- one step from `from` instead of x_i. The gradient must already include the weight decay, as Times::decay.
+  void update_from(int worker, const T* from, const T* gradient, T* out) {
+    sgd::Options optimizer = ctx_.optimizer();
+    if (!optimizer.decoupled_decay) optimizer.weight_decay = 0;
+    ctx_.step_of(optimizer, from, gradient, out, {momentum(worker)}, {second_moment(worker)});
+  }
+
+  void reset(int worker) {  ///< clears the moments
+    for (T* moment : {momentum(worker), second_moment(worker)})
+      if (moment) ctx_.zero(moment, ctx_.layout().size());
+  }
+
+  T* momentum(int worker) { return momentum_ ? (*momentum_)(worker) : nullptr; }
+  T* second_moment(int worker) { return second_moment_ ? (*second_moment_)(worker) : nullptr; }
+
+ private:
+  Context<T>& ctx_;
+  std::optional<Vectors<T>> momentum_, second_moment_;
+};
+
+/// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i), then sets x_i <- sum_j w_ij half_j over i and its
+/// in-neighbours (comm/gossip/gossip.cc). A round can carry several vectors. Local running statistics are copied from the source.
+/// prepare(i) follows the rule of Context::for_each_worker_in_parallel().
+template <class T>
+struct GossipAverage : gossip::Gossip<T> {
+  /// `weights` overrides the topology's mixing weights, with one matrix per graph.
+  explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
+      : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {
+    if (ctx.hyper().absence.any()) this->leave_out([&ctx](int i) { return ctx.is_absent(i); });
+  }
+};
+
+}  // namespace skewbench::train
