@@ -5,7 +5,7 @@ ON_CPU := $(BUILD)/cuda_on_cpu
 REPORT_MISSING_LIBRARIES = $(if $(HAS_CUDNN),:,echo 'built without cuDNN: there is no cudnn.h in $(NVIDIA_HEADERS)'); \
   $(if $(HAS_NCCL),:,echo 'built without NCCL: there is no nccl.h in $(NVIDIA_HEADERS)')
 
-.PHONY: cuda-report bench-cuda-on-cpu
+.PHONY: cuda-report
 
 # Prints the registers, spills and traffic of the kernels, without a GPU.
 COUNT_WORK = SKEWBENCH_CUDA_CHECKS=0 $(ON_CPU)/bin/bench_kernels --place device --networks lenet,resnet20 --batches 1 \
@@ -14,10 +14,6 @@ cuda-report: setup
 	$(if $(NVCC),+$(PARALLEL_MAKE) $(call object,$(CU_SOURCES)) $(ON_CPU)/bin/bench_kernels)
 	$(if $(NVCC),$(COUNT_WORK) > $(BUILD)/cuda/counts.txt || { cat $(BUILD)/cuda/counts.txt; exit 1; })
 	$(PYTHON) -m skewbench.jobs.gpu.cuda_report
-
-# Times translated kernels against plain C++.
-bench-cuda-on-cpu: $(if $(NVCC),$(ON_CPU)/bin/speed)
-	$(if $(NVCC),$<,echo 'no nvcc: CUDA kernels are not built')
 
 ifneq ($(NVCC),)
 

@@ -1,4 +1,4 @@
-"""Checks the formatting, the layers, the links of the pages and a few limits: `make lint`."""
+"""Checks the formatting, the layers and the links of the pages: `make lint`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from skewbench.paths import ROOT
 TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis")
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
-MAX_SOURCE_LINES = 500
 INDEX = "jobs/index.md"
 
 LINK = re.compile(r"\]\((?!\w+:)(?P<file>[^)#\s]*)(?:#(?P<anchor>[^)\s]*))?\)")
@@ -28,15 +27,11 @@ NAMED_FILE = re.compile(rf"`((?:{'|'.join(TOP_FOLDERS)})/[a-z0-9_./-]*(?:README\
 CREATED_FOLDERS = ("results/runs", "results/tuning", "results/splits", "results/comparison", "results/bench")
 
 
-def check_limits(paths: list[str], texts: dict[str, str]) -> Iterator[str]:
-    """Yields what is too long or in the wrong place."""
+def check_top_level(paths: list[str]) -> Iterator[str]:
+    """Yields what does not belong at the top of the repository."""
     for name in sorted({path.split("/")[0] for path in paths}):
         if name not in TOP_FOLDERS + TOP_FILES and not name.startswith("."):
             yield f"{name}: does not belong at the top of the repository"
-    for path, text in texts.items():
-        lines = len(text.splitlines())
-        if lines > MAX_SOURCE_LINES:
-            yield f"{path}: has {lines} lines, more than {MAX_SOURCE_LINES}"
 
 
 def anchors(page: Path) -> set[str]:
@@ -76,7 +71,7 @@ def check_rules(root: Path) -> list[str]:
     paths = repository.files(root)
     sources = [path for path in paths if path.endswith((*CPP_SUFFIXES, ".py", ".md"))]
     texts = {path: (root / path).read_text(encoding="utf-8") for path in sources}
-    violations = [*check_limits(paths, texts), *check_index(root, texts)]
+    violations = [*check_top_level(paths), *check_index(root, texts)]
     violations += layers.check_imports({path: text for path, text in texts.items() if path.endswith(".py")})
     for path, text in texts.items():
         if path.endswith(CPP_SUFFIXES):

@@ -58,13 +58,6 @@ $(ON_CPU_PROGRAM): $(CU_OBJECTS) $(call translated,$(filter %.cu,$(abspath $(CU)
 	$(say) PROGRAM $@
 endif
 
-# Benchmark of translated kernels against the same loops in C++.
-$(ON_CPU)/bin/speed: $(call object,$(TOOL)/tests/speed_main.cc $(TOOL)/tests/speed.cu kernels/device/device_cuda.cc) \
-  $(call translated,$(TOOL)/tests/speed.cu) $(CUDA_ON_CPU)
-	$(say) LINK $@
-	mkdir -p $(@D)
-	$(CXX) $^ $(LIBS) -lpthread -o $@
-
 # Only machine/ is worth optimising.
 THIN_CODE += $(filter-out $(TOOL)/machine/%,$(TOOL_SOURCES))
 $(call object,$(TOOL_TESTS) $(TOOL_CUDA_TESTS)): $(HEADERS_TESTS)

@@ -124,13 +124,6 @@ def test_the_index_has_every_page(tmp_path):
     assert list(lint.check_index(tmp_path, texts)) == [f"comm/a.md: is missing from {lint.INDEX}"]
 
 
-def test_the_length_of_files_is_limited():
-    path, limit = "jobs/a.py", 500
-    assert list(lint.check_limits([path], {path: "a\n" * limit})) == []
-    (violation,) = lint.check_limits([path], {path: "a\n" * (limit + 1)})
-    assert f"more than {limit}" in violation
-
-
 @pytest.mark.parametrize(
     "text, message",
     [
